@@ -486,6 +486,13 @@ export const brokerCodes: LogCodes = {
     summary: 'A group that missed the deletion of a topic keeps it, because it is in use again.',
     remedy: 'To delete its old and new messages, repeat `mqadmin deleteTopic` while all groups run.'
   },
+  LMQ3621: {
+    level: 'warn',
+    summary:
+      'A restored broker serves no clients, because another group may have deleted some of its users.',
+    remedy:
+      'Start or restore the named groups. If they are lost, or this is a copy, restart the broker with `trustRestoredUsers=true`, and review its users.'
+  },
   LMQ3640: {
     level: 'warn',
     summary:

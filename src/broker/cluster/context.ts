@@ -17,6 +17,7 @@ export interface SiteState {
   readonly restored: {
     readonly awaitsMembers: boolean
     readonly isOutdated: boolean
+    awaitedGroups: string | null
     readonly onUpdated: Set<() => void>
     markUpdated(): Promise<void>
   }

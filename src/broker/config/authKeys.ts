@@ -27,6 +27,11 @@ export const authKeys = {
     'start',
     'Request codes that need no policy, separated by commas.'
   ),
+  trustRestoredUsers: booleanKey(
+    false,
+    'start',
+    'A restored broker serves the users of its backup if no other group of its cluster runs.'
+  ),
   initAuthenticationUser: stringKey(
     '',
     'start',

@@ -24,7 +24,8 @@ import { type Forwarder, MemberHandshakes } from '../forward/index.ts'
 
 /** Time after which a request stops waiting for the users of a restored store, ms. */
 const USERS_WAIT_MS = 5_000
-const AWAITS_USERS = 'this restored broker serves clients once it has the users of another group'
+const AWAITS_USERS =
+  'this restored broker serves clients once it has the users of another group: start one, or restart this broker with trustRestoredUsers=true'
 
 /** Passes requests to their handlers, on this node or at the leader. */
 export class Dispatcher {
@@ -156,7 +157,7 @@ export class Dispatcher {
     return (request, connection) => {
       if (!this.awaitsUsers || this.#confirmsRestore(handler)) return check(request, connection)
       return this.#waitForUsers().then(() =>
-        this.awaitsUsers
+        this.awaitsUsers && !this.#confirmsRestore(handler)
           ? response(ResponseCode.SERVICE_NOT_AVAILABLE, AWAITS_USERS)
           : check(request, connection)
       )
@@ -332,12 +333,14 @@ export class Dispatcher {
 
   /**
    * Returns whether this is a request to join a restored store, which accepts no writes until then.
+   * A new member would serve the users of the backup, so their update must be within reach.
    */
   #confirmsRestore({ code }: Handler): boolean {
     const broker = this.#broker
     return (
       code === RequestCode.RAFT_CHANGE_MEMBER &&
       broker.sites.restored.awaitsMembers &&
+      (!this.awaitsUsers || broker.sites.restored.awaitedGroups === '') &&
       broker.term.isActive
     )
   }

@@ -25,6 +25,8 @@ export interface ExchangeRequest {
 
 export interface ExchangeResponse {
   readonly isJoining: boolean
+  /** Whether its records are those of a backup. */
+  readonly isOutdated: boolean
   readonly horizons: Readonly<Record<string, number>>
   readonly buckets: readonly { at: number; digest: string; records: MetadataRecord[] }[]
   /** The bucket at which the sender continues; null if no further one differs. */

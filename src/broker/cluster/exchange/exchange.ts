@@ -162,6 +162,7 @@ export class MetadataExchange implements MetadataPeers, PeerHost {
   async respond(request: ReceivedRequest): Promise<ExchangeResponse> {
     const { clusterMetadata } = this.broker
     const { isJoining } = clusterMetadata
+    const { isOutdated } = this.broker.sites.restored
     const { records, digest, digests, first = 0 } = request
     const buckets: ExchangeResponse['buckets'][number][] = []
     let next: number | null = null
@@ -181,7 +182,7 @@ export class MetadataExchange implements MetadataPeers, PeerHost {
       }
     }
     if (!isJoining) this.#heard(request)
-    return { isJoining, horizons: clusterMetadata.horizons(), buckets, next }
+    return { isJoining, isOutdated, horizons: clusterMetadata.horizons(), buckets, next }
   }
 
   /**
@@ -217,13 +218,15 @@ export class MetadataExchange implements MetadataPeers, PeerHost {
         )
       })
     await Promise.all(peers.map(fetch))
-    const sources = peers.filter(({ failure, isJoining }) => failure === null && !isJoining)
+    const sources = peers.filter(({ isSource }) => isSource)
     for (const { name, failure, unstored } of peers) {
       if (failure === null && unstored !== null) throw new Error(unstored)
       const sharesNothing = failure instanceof NoExchangeError && failure.needsUpgrade
       if (sources.length === 0 && failure !== null && !sharesNothing)
         throw new Error(`${name}: ${reasonOf(failure)}`)
     }
+    if (sources.length === 0 && peers.some(({ isOutdated }) => isOutdated))
+      throw new Error('a restored group has yet to compare its users with the others')
     if (sources.length === 0) return
     await forEachConcurrently(
       [...offers.values()].filter(({ from }) => sources.every(peer => from.includes(peer))),
@@ -234,16 +237,23 @@ export class MetadataExchange implements MetadataPeers, PeerHost {
       await clusterMetadata.raiseHorizon(this.term, kind, version)
   }
 
-  /** Merges the changes since the backup. Without a running group, the backup is all there is. */
+  /** Merges the changes since the backup: from one group that is current, or else from all. */
   async #updateRestored(): Promise<void> {
-    const { sites } = this.broker
-    const running = (await this.#findPeers()).filter(({ address }) => address !== null)
-    if (running.length > 0 && !sites.mayWrite) return
-    await Promise.all(running.map(peer => peer.compare()))
-    const hasSource = running.some(({ failure, isJoining }) => failure === null && !isJoining)
-    const isFinal = ({ failure }: Peer) => failure === null || failure instanceof NoExchangeError
-    if (!hasSource && !running.every(isFinal)) return
-    await sites.restored.markUpdated()
+    const { sites, gate, config, logger } = this.broker
+    const isTrusted = config.values.trustRestoredUsers || !gate.isOn
+    const peers = (await this.#findPeers()).filter(({ address }) => address !== null || !isTrusted)
+    const canMerge = sites.mayWrite || peers.length === 0
+    await Promise.all(peers.map(peer => (canMerge ? peer.compare() : peer.probe())))
+    const hasSource = peers.some(({ isSource }) => isSource)
+    const isAwaited = ({ failure }: Peer): boolean =>
+      failure instanceof NoExchangeError ? !failure.needsUpgrade && !isTrusted : failure !== null
+    const groups = (hasSource ? [] : peers.filter(isAwaited))
+      .map(({ name, failure }) => `${name} (${reasonOf(failure)})`)
+      .join(', ')
+    if (groups !== '' && !sites.restored.awaitedGroups)
+      logger.warn('LMQ3621: The restored store waits for the users of other groups', { groups })
+    sites.restored.awaitedGroups = groups
+    if (groups === '' && canMerge) await sites.restored.markUpdated()
   }
 
   /** Asks the name servers for the other groups, which the log of a new one may not list yet. */

@@ -49,6 +49,7 @@ export class Peer {
   /** A record of its last comparison that this group could not store, with the reason. */
   unstored: string | null = null
   isJoining: boolean = false
+  isOutdated: boolean = false
   horizons: ExchangeResponse['horizons'] = {}
   /** It has merged the records of this group up to this version. */
   mergedVersion = 0
@@ -70,6 +71,11 @@ export class Peer {
 
   get address(): string | null {
     return this.ownAddress ?? this.listedAddress
+  }
+
+  /** Whether it has responded, and has the records of the cluster as they are now. */
+  get isSource(): boolean {
+    return this.failure === null && !this.isJoining && !this.isOutdated
   }
 
   /** Whether it had all records of this group at the last comparison. */
@@ -117,6 +123,18 @@ export class Peer {
     return this.#comparing.run(() => this.#compare())
   }
 
+  /** Updates `isSource` without merging, for a store that may not write yet. Never rejects. */
+  async probe(): Promise<void> {
+    try {
+      const { isJoining, isOutdated } = await this.#send({ digest: '' })
+      this.isJoining = isJoining
+      this.isOutdated = isOutdated
+      this.failure = null
+    } catch (error) {
+      this.failure = error
+    }
+  }
+
   /** Like `compare`, but fetches all records, and leaves those up to its horizon to `offer`. */
   fetchAll(offer: (record: MetadataRecord) => void): Promise<void> {
     return this.#comparing.run(() => this.#compare(offer))
@@ -154,7 +172,7 @@ export class Peer {
       })
       let unstored: string | null = null
       let page = await this.#send({ digest: digestOf(digests) })
-      const { isJoining } = page
+      const { isJoining, isOutdated } = page
       while (page.next !== null) {
         page = await this.#send({ digests, first: page.next })
         unstored = (await this.#mergePage(page, offer)) ?? unstored
@@ -167,6 +185,7 @@ export class Peer {
       this.comparedChanges = offer === undefined ? changes : -1
       this.comparedPosition = endPosition
       this.isJoining = isJoining
+      this.isOutdated = isOutdated
       this.unstored = unstored
       this.failure = null
     } catch (error) {

@@ -26,6 +26,8 @@ const PROVISIONAL_MS = 3_600_000
 export class RestoredStore {
   /** Called when `isOutdated` becomes false. */
   readonly onUpdated = new Set<() => void>()
+  /** The groups that an outdated store cannot reach, with reasons; null before its first try. */
+  awaitedGroups: string | null = null
   readonly #broker: Needs
   readonly #file: SiteFile
   readonly #otherLogs: () => readonly string[]

@@ -7,6 +7,7 @@ import { userCommands } from '../../../../src/broker/security/auth/index.ts'
 import {
   loadYaml,
   RequestCode,
+  request,
   requestOf,
   response,
   signed
@@ -326,7 +327,7 @@ for (const autoCreateSubscriptionGroup of ['true', 'false'])
   )
 
 t.test(
-  'a restored group admits no deleted user while another is slow, and serves if none runs',
+  'a restored group admits no deleted user while another is slow, and can be trusted if none runs',
   withGroups(SECURED, async (t, c) => {
     const [a, { address }] = await Promise.all([c.start('a'), c.start('b')])
     const restore = async () => {
@@ -344,8 +345,51 @@ t.test(
       client.invoke(address, signed(requestOf(RequestCode.GET_ALL_TOPIC_CONFIG), account), 20_000)
     t.strictSame([(await ask()).code, (await ask()).code], [14, 16])
     await Promise.all([restore(), c.kill('a')])
-    await c.start('b')
+    await c.start('b', { trustRestoredUsers: 'true' })
     await c.run(`listUser -b ${address}`)
+  })
+)
+
+t.test(
+  'the groups of a restored cluster serve when all are back, with the users of the newest backup',
+  withGroups(SECURED, async (t, c) => {
+    const [, , last] = await Promise.all([c.start('a'), c.start('b'), c.start('c')])
+    await c.run('createUser -c C -u former -p first -t Super')
+    for (const name of 'abc') {
+      if (name === 'c') await last.clusterMetadata.record(last.term, 'user', 'former', () => null)
+      const { disk } = c.machine(name).process!.platform
+      await recordRestore(disk, '/store', { restoredIndex: 0, restoredMembers: 1 })
+      await c.kill(name)
+    }
+    const [a, b] = await Promise.all([c.start('a'), c.start('b')])
+    const account = { accessKey: 'former', secretKey: 'first' }
+    const ask = () =>
+      b.client.invoke(
+        a.address,
+        signed(requestOf(RequestCode.GET_ALL_TOPIC_CONFIG), account),
+        20_000
+      )
+    t.match(await ask(), { code: 14, remark: /trustRestoredUsers/ })
+    await c.start('c')
+    t.equal((await ask()).code, 16)
+    await c.run('check')
+  })
+)
+
+t.test(
+  'a provisional store admits members only when it reaches the users of another group',
+  withGroups(SECURED, async (t, c) => {
+    await Promise.all([c.start('a'), c.start('b')])
+    const { disk } = c.machine('b').process!.platform
+    await recordRestore(disk, '/store', { restoredIndex: 1, restoredMembers: 3 })
+    await Promise.all([c.kill('a'), c.kill('b')])
+    const b = await c.start('b')
+    const join = ({ client }: Broker) =>
+      client.invoke(b.address, request(RequestCode.RAFT_CHANGE_MEMBER, {}), 20_000)
+    t.equal((await join(b)).code, 14)
+    const a = await c.start('a')
+    await c.run(`createUser -b ${a.address} -u shop -p first`)
+    t.equal((await join(a)).code, 16, 'it is checked, and lacks a signature')
   })
 )
 
