@@ -483,7 +483,8 @@ export const brokerCodes: LogCodes = {
   },
   LMQ3620: {
     level: 'warn',
-    summary: 'A group that missed the deletion of a topic keeps it, because it is in use again.',
+    summary:
+      'A group that missed the deletion of a topic keeps it, because it may be in use again.',
     remedy: 'To delete its old and new messages, repeat `mqadmin deleteTopic` while all groups run.'
   },
   LMQ3621: {

@@ -30,7 +30,7 @@ import type { ClusterContext } from '../context.ts'
 import { type GroupListing, invoke, queryGroups } from './clusterGroups.ts'
 import { otherGroups, recordedGroups } from './storedGroups.ts'
 import {
-  AWAY_POSITION,
+  COMPARED_POSITION,
   DELETIONS,
   otherPlacements,
   PLACEMENTS,
@@ -81,8 +81,8 @@ export class Placements {
   readonly #remove: RemoveTopic
   /** Monotonic time at which a topic was last not created because its groups were missing, ms. */
   readonly #rejectedMs = new BoundedMap<string, number>(REJECTED_TOPICS_MAX)
-  /** Messages before this log position are older than any deletion that is yet to arrive. */
-  #awayPosition: number
+  /** `COMPARED_POSITION` is written again when a comparison has passed this log position. */
+  #recordedPosition = 0
   #changes = 0
   /** The versions of all that the last reconciliation has read. */
   #reconciled = ''
@@ -93,10 +93,7 @@ export class Placements {
     this.#broker = broker
     this.#term = term
     this.#remove = remove
-    const { tables, lookups } = broker.store
-    this.#awayPosition = AWAY_POSITION.get(tables, '') ?? lookups.endPosition
     // The next run repeats what a busy log has prevented.
-    this.#recordAway(otherGroups(broker).length > 0).catch(() => {})
     this.reconciliation = term.periodic(RECONCILE_MS, () => this.#reconcile().catch(() => {}))
   }
 
@@ -185,11 +182,11 @@ export class Placements {
 
   /** Makes the other groups delete the topic as they have it now, also those that are away. */
   async deleteElsewhere(topic: string): Promise<void> {
-    const { clusterMetadata, store } = this.#broker
+    const { clusterMetadata } = this.#broker
     for (const name of otherPlacements(this.#broker, topic).keys()) {
       const key = placementKey(topic, name)
       const version = clusterMetadata.versionOf(PLACEMENT, key)?.version ?? 0
-      const { value } = DELETIONS.put(key, [version, store.storeClock.wallMs()])
+      const { value } = DELETIONS.put(key, version)
       await clusterMetadata.change(this.#term, DELETION, key, () => value)
     }
   }
@@ -286,22 +283,21 @@ export class Placements {
         return this.#applyDeletion(topic, key)
       })
     }
-    this.#awayPosition = Math.max(this.#awayPosition, fetched ?? 0)
-    await this.#recordAway(fetched === null)
-  }
-
-  async #recordAway(isAway: boolean): Promise<void> {
-    if (isAway !== AWAY_POSITION.has(this.#broker.store.tables, ''))
-      await this.#term.execute(AWAY_POSITION.put('', isAway ? this.#awayPosition : null))
+    if (fetched === null || fetched <= this.#recordedPosition) return
+    if (otherGroups(this.#broker).length === 0) return
+    const isIdle = fetched === store.lookups.endPosition
+    await this.#term.execute(COMPARED_POSITION.put('', fetched))
+    // This entry must not cause the next one.
+    this.#recordedPosition = isIdle ? store.lookups.endPosition : fetched
   }
 
   /** Deletes the topic, unless it may have been changed or sent to after its deletion. */
   async #applyDeletion(topic: string, key: string): Promise<void> {
     const { store, clusterMetadata, config, topics } = this.#broker
     const { brokerName, clusterName, nameServers } = config.settings
-    const [version, atMs = 0] = DELETIONS.get(store.tables, key) ?? []
+    const version = DELETIONS.get(store.tables, key)
     await this.#term.barrier()
-    const isInUse = await this.#wasSentTo(topic, atMs)
+    const isInUse = await this.#wasSentTo(topic)
     if (!DELETIONS.has(store.tables, key)) return
     if (topics.find(topic) !== undefined) {
       if (isInUse || clusterMetadata.versionOf(PLACEMENT, key)?.version !== version)
@@ -317,20 +313,15 @@ export class Placements {
     await this.#clear(DELETION, key)
   }
 
-  /**
-   * Resolves to whether the topic has a message, even a pending one, from while this group was
-   * away. A message from after `atMs` counts too: a leader may crash before it notices a partition.
-   */
-  async #wasSentTo(target: string, atMs: number): Promise<boolean> {
+  /** Resolves to whether the topic has a message, even a pending one, from `COMPARED_POSITION`. */
+  async #wasSentTo(target: string): Promise<boolean> {
     const { store } = this.#broker
     const { queues, lookups } = store
+    const position = COMPARED_POSITION.get(store.tables, '') ?? 0
     for (const topic of [target, ...HOLDING_TOPICS])
       for (const queueId of queues.queueIds(topic)) {
         const end = queues.maxOffset(topic, queueId)
-        const first = Math.min(
-          await lookups.offsetByPosition(topic, queueId, this.#awayPosition),
-          await lookups.offsetByTime(topic, queueId, atMs, 'lower')
-        )
+        const first = await lookups.offsetByPosition(topic, queueId, position)
         if (topic === target && first < end) return true
         for await (const { properties } of storedMessages(store, { topic, queueId }, first, end))
           if (properties.get(MessageProperty.REAL_TOPIC) === target) return true
@@ -341,7 +332,7 @@ export class Placements {
   async #keep(topic: string, brokerName: string): Promise<void> {
     await this.#clear(DELETION, placementKey(topic, brokerName))
     this.#broker.logger.warn(
-      'LMQ3620: A group that missed the deletion of a topic keeps it, because it is in use again',
+      'LMQ3620: A group that missed the deletion of a topic keeps it, because it may be in use again',
       { topic, brokerName }
     )
   }

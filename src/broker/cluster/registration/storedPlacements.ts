@@ -1,11 +1,5 @@
 import { isDrained, keepsOrder, type TopicKind, type TopicType } from '../../../protocol/index.ts'
-import {
-  jsonValues,
-  NUMBER_VALUES,
-  numberLists,
-  type TopicSettings,
-  ValueMap
-} from '../../../store/index.ts'
+import { jsonValues, NUMBER_VALUES, type TopicSettings, ValueMap } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import { otherGroups, STORED_GROUPS } from './storedGroups.ts'
 
@@ -23,13 +17,10 @@ export interface Placement {
 export const PLACEMENTS = new ValueMap('placements', jsonValues<Placement>())
 
 /** The deletions that groups have missed, by the same key, with the placement's version. */
-export const DELETIONS = new ValueMap(
-  'topicDeletions',
-  numberLists<[version: number, atMs: number]>()
-)
+export const DELETIONS = new ValueMap('topicDeletions', NUMBER_VALUES)
 
-/** Has the key '' while this group may lack deletions: the log position from which it may. */
-export const AWAY_POSITION = new ValueMap('awayPosition', NUMBER_VALUES)
+/** Has the key '': messages before this log position are older than any deletion yet to arrive. */
+export const COMPARED_POSITION = new ValueMap('comparedPosition', NUMBER_VALUES)
 
 export function placementKey(topic: string, brokerName: string): string {
   return `${topic}@${brokerName}`

@@ -139,7 +139,10 @@ t.test(
     const deleted = ['Gone', 'Again', 'Sent', 'Changed']
     for (const name of [...deleted, 'AtOne']) await c.run(`updateTopic -c C -t ${name}`)
     for (const name of ['Gone', 'Only']) await send(admin, b, name)
-    await c.pause(5_000)
+    await c.pause(12_000)
+    const { endPosition } = b.store.lookups
+    await c.pause(12_000)
+    t.equal(b.store.lookups.endPosition, endPosition, 'comparisons add nothing to an idle log')
     await c.kill('b')
     for (const name of [...deleted, 'Only']) await c.run(`deleteTopic -c C -t ${name}`, 1)
     await admin.topics.delete(a.address, 'AtOne')
@@ -181,7 +184,7 @@ t.test(
   })
 )
 
-for (const fault of ['crash', 'partition'])
+for (const fault of ['crash', 'partition', 'partition that it has not noticed'])
   t.test(
     `no clock makes a group delete what it has accepted after a ${fault}`,
     withGroups({}, async (t, c) => {
@@ -206,7 +209,7 @@ for (const fault of ['crash', 'partition'])
       for (const name of names) {
         const key = `${name}@b`
         const { version } = a.clusterMetadata.versionOf('placement', key)!
-        const { value } = DELETIONS.put(key, [version, a.store.storeClock.wallMs() + 3_600_000])
+        const { value } = DELETIONS.put(key, version)
         await a.clusterMetadata.record(a.term, 'topicDeletion', key, () => value)
       }
       if (fault === 'crash') b = await c.start('b')
