@@ -10,7 +10,8 @@ import {
   RequestCode,
   ResponseCode,
   responseHeader,
-  typedRequest
+  typedRequest,
+  Version
 } from '../../../protocol/index.ts'
 import type { RemotingClient } from '../../../remoting/index.ts'
 import { LeaderRelay } from './leaderRelay.ts'
@@ -171,6 +172,7 @@ export class NameServerLink {
   /** Stops sending, except for `unregister`. */
   close(): void {
     this.#isOpen = false
+    this.#host.requests.oldNameServers.delete(this.address)
     this.#retry?.cancel()
     this.#relay.close()
     this.#clearPending()
@@ -276,8 +278,10 @@ export class NameServerLink {
   }
 
   async #invoke(command: RemotingCommand, acceptedCode?: number): Promise<RemotingCommand> {
-    const { client, timeoutMs } = this.#host
+    const { client, timeoutMs, requests } = this.#host
     const response = await client.invoke(this.address, command, timeoutMs())
+    if (response.version < Version.V5_0_0 && this.#isOpen) requests.oldNameServers.add(this.address)
+    else requests.oldNameServers.delete(this.address)
     if (response.code === ResponseCode.SUCCESS || response.code === acceptedCode) return response
     throw new Error(`code ${response.code}: ${response.remark ?? ''}`)
   }

@@ -77,6 +77,8 @@ export class RegistrationRequests {
   cedes: boolean = false
   /** Counts the changes of `OTHER_QUEUES`, which the version of the topics does not show. */
   placementChanges = 0
+  /** Addresses of name servers of 4.x, which reject a packed table that has attributes. */
+  readonly oldNameServers = new Set<string>()
   #lastTable: Table | null = null
   #increments = 0
 
@@ -251,7 +253,7 @@ export class RegistrationRequests {
     return signed(
       requestOf(
         RequestCode.REGISTER_TOPIC_IN_NAMESRV,
-        { topic: topicName, topicChanges, otherQueues, repeats: topic.repeats },
+        { topic: topicName, topicChanges, otherQueues, repeats: repeatsOf(topic) },
         body
       ),
       this.#config.settings.innerCredentials
@@ -268,7 +270,7 @@ export class RegistrationRequests {
       timestamp: Math.max(topicsVersion.timestamp, version.counter > 0 ? version.timestampMs : 0),
       stateVersion: term
     }
-    const key = `${Object.values(dataVersion).join(' ')} ${this.#permission}`
+    const key = `${Object.values(dataVersion).join(' ')} ${this.#permission} ${this.oldNameServers.size}`
     if (this.#lastTable?.key === key) return this.#lastTable
     // No client is routed to a group that lacks the users and quotas of its cluster.
     const named = isJoining(this.#store) ? [] : [...topics.values()].filter(fitsRoute)
@@ -300,13 +302,15 @@ export class RegistrationRequests {
     topics: readonly TopicSettings[],
     topicQueueMappingInfoMap: Map<string, TopicQueueMappingInfo>
   ): Buffer {
+    const broker = { store: this.#store, config: this.#config }
     const topicConfigTable = new Map(
-      // Routes need no other attributes, and name servers of 4.9 cannot read them in this form.
       topics.map(topic => [
         topic.topicName,
         {
           ...topic,
-          attributes: topic.repeats ? new Map([[ROUTE_REPEATS, topic.repeats]]) : NO_ATTRIBUTES,
+          attributes: new Map(
+            this.oldNameServers.size > 0 ? [] : routeAttributes(topic, otherQueuesOf(broker, topic))
+          ),
           perm: this.permOf(topic)
         }
       ])
@@ -351,18 +355,27 @@ export class RegistrationRequests {
     const known = this.#texts.get(topic)
     const others = otherQueuesOf({ store: this.#store, config: this.#config }, topic)
     if (known?.perm === perm && known.others === others) return known.text
-    const attributes = new Map(Object.entries(topic.attributes ?? {}))
-    if (others !== undefined) attributes.set(OTHER_QUEUES, others)
-    const hasMoved = topic.successor !== undefined && (topic.perm & TopicPerm.write) === 0
-    const repeats = hasMoved ? NO_REPEATS : topic.repeats
-    if (repeats !== undefined) attributes.set(ROUTE_REPEATS, repeats)
+    const attributes = new Map([
+      ...Object.entries(topic.attributes ?? {}),
+      ...routeAttributes(topic, others)
+    ])
     const text = registrationText(TopicConfig.of({ ...topic, attributes, perm }))
     this.#texts.set(topic, { perm, others, text })
     return text
   }
 }
 
-const NO_ATTRIBUTES: Map<string, string> = new Map()
+/** Returns the attributes that our name servers read. */
+function routeAttributes(topic: TopicSettings, others: string | undefined): [string, string][] {
+  const attributes: [string, string][] = others === undefined ? [] : [[OTHER_QUEUES, others]]
+  const repeats = repeatsOf(topic)
+  if (repeats !== undefined) attributes.push([ROUTE_REPEATS, repeats])
+  return attributes
+}
+
+function repeatsOf({ successor, perm, repeats }: TopicSettings): string | undefined {
+  return successor !== undefined && (perm & TopicPerm.write) === 0 ? NO_REPEATS : repeats
+}
 
 /**
  * Returns whether the topic name fits in a route. Old logs contain retry topics of groups with up

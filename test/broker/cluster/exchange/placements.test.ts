@@ -1,5 +1,6 @@
 // tier: thorough (simulates a cluster for each test)
 import t from 'tap'
+import { RegistrationRequests } from '../../../../src/broker/cluster/registration/requests.ts'
 import {
   DELETIONS,
   PLACEMENTS
@@ -7,7 +8,16 @@ import {
 import type { Broker } from '../../../../src/broker/index.ts'
 import { newTopic } from '../../../../src/broker/metadata/topics/index.ts'
 import { Admin, connect, publishQueues, topic } from '../../../../src/client/index.ts'
-import { RequestCode, ResponseCode, request } from '../../../../src/protocol/index.ts'
+import {
+  decodeRegisterBrokerBody,
+  NO_REPEATS,
+  OWN_VERSION,
+  REGISTER_FRAME_BYTES_MAX,
+  RequestCode,
+  ResponseCode,
+  request
+} from '../../../../src/protocol/index.ts'
+import type { TopicSettings } from '../../../../src/store/index.ts'
 import { type SimulatedGroups, withGroups } from './simulatedGroups.ts'
 
 const ORDERED = {
@@ -253,5 +263,31 @@ t.test(
       t.same(await Promise.all(['Plain', 'Fifo', 'Only'].map(heldSeconds)), [0, 2, 2])
       await startSecond()
     }
+  })
+)
+
+t.test(
+  'a packed registration has the attributes of routes, unless a name server cannot read them',
+  withGroups({}, async (t, c) => {
+    const [{ store, config, address, term }] = await Promise.all([c.start('a'), c.start('b')])
+    await c.run(`updateTopic -c C -t T -r 1 -w 1 ${ORDERED.Fixed}`)
+    const topics = store.tables.topics as Map<string, TopicSettings>
+    const attributes = { padding: 'x'.repeat(REGISTER_FRAME_BYTES_MAX) }
+    const successor = { brokerName: 'b', perm: 6, position: 0, atMs: 0, isFinished: true }
+    topics.set('T', { ...topics.get('T')!, attributes, successor, perm: 4 })
+    const requests = new RegistrationRequests({
+      store,
+      config,
+      address,
+      term: () => term,
+      brokerId: () => 0
+    })
+    const packed = (): string[] => {
+      const body = decodeRegisterBrokerBody(requests.table().command.body, OWN_VERSION, true)
+      return [...body.topicConfigSerializeWrapper.topicConfigTable.get('T')!.attributes.values()]
+    }
+    t.same(packed(), ['b:1:1:6', NO_REPEATS])
+    requests.oldNameServers.add('old:9876')
+    t.same(packed(), [])
   })
 )
