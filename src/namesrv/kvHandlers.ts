@@ -52,8 +52,12 @@ export function kvHandlers(context: NameServerContext): NameServerHandlers {
 }
 
 /** Returns the KVTable of a namespace; null if there is none. */
-export function kvBody({ kv }: NameServerContext, namespace: string): Buffer | null {
+export function kvBody(
+  { kv }: NameServerContext,
+  namespace: string,
+  includes: (key: string) => boolean = () => true
+): Buffer | null {
   const entries = kv.list(namespace)
   if (entries === null) return null
-  return KVTable.encode({ table: new Map(entries) })
+  return KVTable.encode({ table: new Map([...entries].filter(([key]) => includes(key))) })
 }

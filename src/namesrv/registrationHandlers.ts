@@ -132,8 +132,11 @@ export function registrationHandlers(context: NameServerContext): NameServerHand
         }
       }
       const { haServerAddr, masterAddr } = result
+      // Our brokers use the list only to mark their topics.
+      const isNeeded = (topic: string): boolean =>
+        header.topicChanges === undefined || registration.topics?.get(topic)?.order === false
       const body = config.values.returnOrderTopicConfigToBroker
-        ? kvBody(context, ORDER_TOPIC_CONFIG)
+        ? kvBody(context, ORDER_TOPIC_CONFIG, isNeeded)
         : null
       const topicChanges = table.topicChangesOf(brokerName, context.nowMs())
       // RocketMQ's brokers get RocketMQ's fields only.
@@ -310,7 +313,7 @@ function readTables({ header, body, version }: RequestOf<'REGISTER_BROKER'>): Ta
       badTopics.push(topic)
       continue
     }
-    const { perm, readQueueNums, topicSysFlag, writeQueueNums, attributes } = config
+    const { perm, readQueueNums, topicSysFlag, writeQueueNums, order, attributes } = config
     const [others, repeats] = [attributes.get(OTHER_QUEUES), attributes.get(ROUTE_REPEATS)]
     const queues = {
       brokerName,
@@ -318,6 +321,7 @@ function readTables({ header, body, version }: RequestOf<'REGISTER_BROKER'>): Ta
       readQueueNums,
       topicSysFlag,
       writeQueueNums,
+      order,
       others,
       repeats
     }

@@ -13,6 +13,8 @@ export interface TopicQueues extends Readonly<QueueData> {
   readonly mapping?: TopicQueueMappingInfo
   /** `OTHER_QUEUES` of an ordered topic that other groups have too. */
   readonly others?: string | undefined
+  /** Whether the broker has marked the topic as ordered. */
+  readonly order?: boolean
   /** `ROUTE_REPEATS`. */
   readonly repeats?: string | undefined
 }

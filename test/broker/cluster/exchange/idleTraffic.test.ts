@@ -10,15 +10,21 @@ const [GROUPS, TOPICS] = process.env['LARGE'] === '1' ? [16, 10_000] : [3, 600]
 const PERIOD_MS = 30_000
 const FEW = 30
 
-/** Gives the broker this many topics, each with a POP mode, which all groups get. */
+/** Gives the broker this many topics, each with a list of queues and a POP mode. */
 async function fill(
-  { term, config, topics, clusterMetadata, registration }: Broker,
+  { term, client, config, topics, clusterMetadata, registration }: Broker,
   count: number
 ): Promise<void> {
   const { brokerName } = config.settings
   await forEachConcurrently(Array(count).keys(), async i => {
     const topic = { ...topics.find(brokerName)!, topicName: `${brokerName}${i}` }
     await term.execute({ type: 'putTopic', topic })
+    const list = { namespace: 'ORDER_TOPIC_CONFIG', key: topic.topicName, value: `${brokerName}:1` }
+    await client.invoke(
+      config.settings.nameServers[0]!,
+      requestOf(RequestCode.PUT_KV_CONFIG, list),
+      3_000
+    )
     await clusterMetadata.record(
       term,
       'consumeMode',
@@ -50,13 +56,17 @@ t.test(
     await clusterMetadata.initialize(term, 'consumeMode', 'Only@here', '{"mode":"POP"}')
     const idleBytes = async (topicsEach: number): Promise<number> => {
       await Promise.all(brokers.map(broker => fill(broker, topicsEach)))
-      await c.pause(PERIOD_MS / 2)
+      await c.pause(PERIOD_MS / 4)
+      // The last response has made them mark their topics as ordered.
+      for (const { registration } of brokers) registration.registerNow()
+      await c.pause(PERIOD_MS / 4)
       bytes = 0
       await c.pause(PERIOD_MS)
       return bytes
     }
     const [few, many] = [await idleBytes(FEW), await idleBytes(TOPICS / GROUPS)]
     t.equal(new Set(brokers[1]!.clusterMetadata.keysOf('consumeMode')).size, TOPICS)
+    t.ok(brokers[0]!.topics.find('a0')?.order)
     t.ok(few > 0 && many < few * 1.02, `${few} bytes, then ${many} with ${TOPICS} topics`)
   })
 )
