@@ -12,6 +12,7 @@ import { isDrained, isSlave, ResponseCode } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { value } from '../cli/options.ts'
 import { owedText } from '../drain/debts.ts'
+import { differingSettings } from './differingSettings.ts'
 import {
   availableUpgrade,
   catchUpText,
@@ -85,7 +86,26 @@ async function findingsOf(context: CommandContext, cluster: string | null): Prom
     }
   if (groups.size === 0) return [{ level: 2, text: 'no broker is registered' }, ...findings]
   const checks = [...groups.values()].map(group => checkGroup(context, group, listings, cluster))
-  return [...findings, ...(await Promise.all(checks)).flat()]
+  findings.push(...(await Promise.all(checks)).flat())
+  if (groups.size === 1 || findings.some(({ level }) => level > 0)) return findings
+  for (const name of new Set(Array.from(groups.values(), group => group.cluster))) {
+    const members = [...groups.values()].filter(group => group.cluster === name)
+    findings.push(...(await compareSettings(context, members)))
+  }
+  return findings
+}
+
+/** Names the settings in which our leaders differ. That is no warning: it may be intended. */
+async function compareSettings(
+  { admin }: CommandContext,
+  groups: BrokerData[]
+): Promise<Finding[]> {
+  const queries = groups.map(async ({ brokerName, addresses }) => {
+    // An account for monitoring may lack the permission.
+    const settings = await admin.brokers.config(addresses.get(0) ?? '').catch(() => null)
+    return settings?.has('forwardHoldMillis') ? [[brokerName, settings] as const] : []
+  })
+  return differingSettings((await Promise.all(queries)).flat()).map(text => ({ level: 0, text }))
 }
 
 /**

@@ -10,6 +10,7 @@ import {
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
 import { required } from '../cli/options.ts'
+import { differingSettings } from '../cluster/differingSettings.ts'
 import { userTopics } from '../cluster/exportCommands.ts'
 import { callLeader } from '../cluster/leaders.ts'
 import { configsOf, finishStaticChange, moveStaticQueues } from './staticTopicCommands.ts'
@@ -150,18 +151,11 @@ async function requireUsers(
   )
 }
 
-/** Names the numbers and switches that differ. Files and RocketMQ's mqadmin set them by broker. */
-async function noteSettings(context: CommandContext, source: string, target: string) {
-  const settingsOf = (name: string) =>
-    callLeader(context, name, at => context.admin.brokers.config(at))
-  const own = await settingsOf(target)
-  for (const [key, value] of await settingsOf(source))
-    if (
-      (own.get(key) ?? value) !== value &&
-      /^(-?\d+|true|false)$/.test(value) &&
-      !/Port$|Id$/.test(key)
-    )
-      context.note('%s is %s at %s, but %s at %s%n', key, value, source, own.get(key)!, target)
+async function noteSettings(context: CommandContext, ...brokerNames: string[]): Promise<void> {
+  const settingsOf = async (name: string) =>
+    [name, await callLeader(context, name, at => context.admin.brokers.config(at))] as const
+  for (const text of differingSettings(await Promise.all(brokerNames.map(settingsOf))))
+    context.note('%s%n', text)
 }
 
 async function* rebalanceStaticQueues(context: CommandContext, topic: string, target: string) {

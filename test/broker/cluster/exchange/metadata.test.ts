@@ -137,6 +137,7 @@ t.test(
     const hours = ({ config }: Broker) => config.values.fileReservedTime
     t.strictSame([a, b].map(hours), [500, 7])
     t.equal(await c.run('spreadTopics -b b'), 'fileReservedTime is 500 at a, but 7 at b\n')
+    t.match(await c.run('check'), /; fileReservedTime is \d+ at ., but \d+ at .\n/)
     await c.kill('b')
     const { appliedClusterSettings } = b.config.values
     t.equal(hours(await c.start('b', { fileReservedTime: '7', appliedClusterSettings })), 7)
