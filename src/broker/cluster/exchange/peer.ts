@@ -63,6 +63,8 @@ export class Peer {
   readonly #pushing = new Mutex()
   readonly #unpushed = new Set<string>()
   #isSlow: boolean = false
+  /** Comparisons in a row without a shared secret. One can fall into a rotation of the password. */
+  #rejections = 0
 
   constructor(name: string, host: PeerHost) {
     this.name = name
@@ -88,9 +90,7 @@ export class Peer {
 
   /** Why its changes do not arrive although it runs this version; '' if they do. */
   get obstacle(): string {
-    const { failure } = this
-    const lacksSecret = failure instanceof NoExchangeError && !failure.needsUpgrade
-    return lacksSecret ? failure.message : (this.unstored ?? '')
+    return this.#rejections > 1 ? reasonOf(this.failure) : (this.unstored ?? '')
   }
 
   /** Names some of the records that differ; '' if there are none. */
@@ -191,6 +191,8 @@ export class Peer {
     } catch (error) {
       this.failure = error
     }
+    const lacksSecret = this.failure instanceof NoExchangeError && !this.failure.needsUpgrade
+    this.#rejections = lacksSecret ? this.#rejections + 1 : 0
   }
 
   /** Resolves to a record that was not stored, or null. A full table must not block deletions. */

@@ -416,9 +416,12 @@ t.test(
   withGroups(SECURED, async (t, c) => {
     const [a, b] = await Promise.all([c.start('a'), c.start('b')])
     await c.run(`updateUser -b ${a.address} -u inner -p rotated`)
+    t.match(await syncMetadata(a.term), { groups: [{ problem: /no shared secret/ }] })
+    t.match(await c.run('check'), /^OK/, 'the rotation may be about to reach the other group')
     await c.run(`createUser -b ${b.address} -u evil -p first`)
     await c.pause(COMPARED_MS)
     t.equal(usersOf(a), '')
+    t.match(await c.run('check', 1), /LMQ4061/)
   })
 )
 
