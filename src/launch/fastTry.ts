@@ -1,14 +1,14 @@
 import process from 'node:process'
 import { readToolCredentials, runMqadmin } from '../admin/index.ts'
 import { run, VERBS, type Verb } from './fastTry/commands.ts'
-import { CONFS, GROUPS_CONF, parsePortOffset, readLayout } from './fastTry/layout.ts'
+import { CONFS, GROUPS_CONF, parsePortOffset, RAFT_CONFS, readLayout } from './fastTry/layout.ts'
 import { Processes } from './fastTry/processes.ts'
 import { commandIo, localPlatform } from './startup/environment.ts'
 import { main } from './startup/lifetime.ts'
 
 const USAGE = `Usage: scripts/fast-try.sh [${VERBS.join('|')}] [namesrv|n0|n1|n2|n3|n4|proxy|mqtt|amqp|dashboard|s3|leader]
        scripts/fast-try.sh --conf ${CONFS.join('|')}
-       scripts/fast-try.sh --groups 3
+       scripts/fast-try.sh --groups 1|2|3
 
 Runs a name server and three brokers on this machine. Default: start, for all of them.
   start     starts whatever is not running, then sends and receives a few messages
@@ -26,7 +26,7 @@ n3 and n4 are spare brokers: "start n3" starts one and prints the command that a
 After that, all of them belong to the cluster like the others.
 
 --conf starts the brokers of that folder in conf instead of one Raft group: masters and slaves, or, with
-${GROUPS_CONF} or "--groups 3", three groups as on three machines. It is needed once: later commands know
+${GROUPS_CONF} or --groups, up to three groups as on three machines. It is needed once: later commands know
 the cluster until "clean". Brokers are named as their files: "stop broker-a-s", "kill machine a-m1".
 
 The brokers use copies of conf/dledger/broker-n0.conf … n4.conf in /tmp/rmqstore/conf. Change them
@@ -36,7 +36,8 @@ PORT_OFFSET=1000 in the environment shifts all ports, and uses a separate direct
 await main(async () => {
   const words = process.argv.slice(2)
   const groupsAt = words.indexOf('--groups')
-  if (groupsAt >= 0 && words[groupsAt + 1] === '3') words.splice(groupsAt, 2, '--conf', GROUPS_CONF)
+  if (groupsAt >= 0)
+    words.splice(groupsAt, 2, '--conf', RAFT_CONFS[Number(words[groupsAt + 1]) - 1] ?? '')
   const at = words.indexOf('--conf')
   const conf = at < 0 ? null : (words.splice(at, 2)[1] ?? '')
   if (words[0] === 'kill' && words[1] === 'machine') words.splice(0, 2, 'kill machine')
@@ -45,7 +46,11 @@ await main(async () => {
     console.log(USAGE)
     return
   }
-  if (!isVerb(verb) || more.length > 0 || (conf !== null && !CONFS.includes(conf))) {
+  if (
+    !isVerb(verb) ||
+    more.length > 0 ||
+    (conf !== null && ![...CONFS, ...RAFT_CONFS].includes(conf))
+  ) {
     console.error(USAGE)
     process.exitCode = 1
     return

@@ -5,7 +5,8 @@ import { connect } from 'node:net'
 import process from 'node:process'
 import { setTimeout as pause } from 'node:timers/promises'
 import t, { type Test } from 'tap'
-import { parsePortOffset } from '../../src/launch/fastTry/layout.ts'
+import { parsePortOffset, RAFT_CONFS, readLayout } from '../../src/launch/fastTry/layout.ts'
+import { localPlatform } from '../../src/launch/startup/environment.ts'
 import { freePortOffset } from '../helpers/freePorts.ts'
 import { thorough } from '../helpers/needs.ts'
 import {
@@ -261,4 +262,13 @@ t.test('rejections are one sentence and a status', async t => {
       t.match(stderr, /^Node\.js 20\.15 or later is needed; this is v18\.20\.4 \(.*node\)\.\n$/)
     }
   })
+})
+
+t.test('--groups selects one, two or three groups of three members', async t => {
+  const offset = await freePortOffset()
+  const layouts = RAFT_CONFS.map(conf => readLayout(root, offset, localPlatform().disk, conf))
+  t.same(
+    (await Promise.all(layouts)).map(({ brokers }) => brokers.length),
+    [3, 6, 9]
+  )
 })

@@ -2,7 +2,7 @@ import { join } from 'node:path'
 import process from 'node:process'
 import { pause } from '../../platform/index.ts'
 import { type ClusterView, readCluster, waitsToBeAdded } from './cluster.ts'
-import { confFile, GROUPS_CONF, type Layout, type Member, RAFT_CONF } from './layout.ts'
+import { confFile, type Layout, type Member, RAFT_CONF, RAFT_CONFS } from './layout.ts'
 import type { FastTrySession } from './session.ts'
 import { readFromBucket } from './tieredStorageTrial.ts'
 import { exchangeMessages } from './trial.ts'
@@ -303,8 +303,8 @@ function printHints({ layout, print }: FastTrySession): void {
   print(`Point any RocketMQ client at the name server ${layout.namesrvAddress}. Next steps:`)
   if (layout.conf === RAFT_CONF)
     print(`  ${self} kill leader      another broker takes over, clients notice nothing`)
-  else if (layout.conf === GROUPS_CONF)
-    print(`  ${self} kill machine a-m1  another member leads group a; b and c notice nothing`)
+  else if (RAFT_CONFS.includes(layout.conf))
+    print(`  ${self} kill machine a-m1  another member leads group a; other groups notice nothing`)
   else print(`  ${self} kill machine broker-a  its slave, if it has one, serves consumers`)
   print(`  ${self} status           shows what runs and who leads`)
   print(`  ${self} start proxy      for gRPC clients (RocketMQ 5), on port ${proxy.port}`)

@@ -11,6 +11,10 @@ const SPARE_IDS = ['n3', 'n4'] as const
 export const RAFT_CONF = 'dledger'
 /** Three groups, each with a member on each of three machines. */
 export const GROUPS_CONF = '3m-3g'
+/** The first two of these groups. It has no folder of its own. */
+const TWO_GROUPS_CONF = '3m-2g'
+/** The layouts with one, two and three Raft groups. */
+export const RAFT_CONFS: readonly string[] = [RAFT_CONF, TWO_GROUPS_CONF, GROUPS_CONF]
 /** All layouts that can be started; the middle ones have masters and slaves. */
 export const CONFS: readonly string[] = [
   RAFT_CONF,
@@ -101,6 +105,7 @@ export async function readLayout(
 ): Promise<Layout> {
   const stateDirectory = portOffset === 0 ? SAMPLE_ROOT : `${SAMPLE_ROOT}-${portOffset}`
   const conf = await confOf(stateDirectory, disk, requestedConf)
+  const folder = conf === TWO_GROUPS_CONF ? GROUPS_CONF : conf
   const namesrvPort = NAMESRV_PORT + portOffset
   const namesrvAddress = `127.0.0.1:${namesrvPort}`
   const member = (
@@ -114,7 +119,7 @@ export async function readLayout(
   const hasTieredStorage =
     enablesTieredStorage || (await disk.exists(objectStoreMember.config.file))
   const broker = async (id: string): Promise<Member> => {
-    const sample = join(root, 'conf', conf, `broker-${id}.conf`)
+    const sample = join(root, 'conf', folder, `broker-${id}.conf`)
     if (!(await disk.exists(sample))) {
       throw new Error(`${sample} is missing. It describes the cluster: restore it.`)
     }
@@ -157,14 +162,16 @@ export async function readLayout(
   const isRaft = conf === RAFT_CONF
   /** Returns the sorted first capture group of each file name in the folder that matches `form`. */
   const filesLike = async (form: RegExp): Promise<string[]> =>
-    (await disk.list(join(root, 'conf', conf)))
+    (await disk.list(join(root, 'conf', folder)))
       .flatMap(({ name }) => form.exec(name)?.[1] ?? [])
       .sort(compareText)
   const brokers = await Promise.all(
     isRaft
       ? BOOTSTRAP_IDS.map(broker)
-      : conf === GROUPS_CONF
-        ? (await filesLike(/^broker-(.+)\.conf$/)).map(broker)
+      : folder === GROUPS_CONF
+        ? (
+            await filesLike(conf === folder ? /^broker-(.+)\.conf$/ : /^broker-([ab]-.+)\.conf$/)
+          ).map(broker)
         : (await filesLike(/^(.+)\.properties$/)).map(masterOrSlave)
   )
   const spares = isRaft ? await Promise.all(SPARE_IDS.map(broker)) : []
