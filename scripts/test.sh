@@ -8,6 +8,12 @@
 set -eu
 cd "$(dirname "$0")/.."
 
+case "${1:-}" in
+  --all | --fast) ;;
+  -h | --help) exec sed -n '/^set /q; s/^# //p' scripts/test.sh ;;
+  -*) echo "Unknown option $1: see --help." >&2 && exit 2 ;;
+esac
+
 if [ "${1:-}" = --all ]; then scripts/build.sh --all; else scripts/build.sh --quick; fi
 LEDGERMQ_BUILT="$(pwd -P)"
 export LEDGERMQ_BUILT
