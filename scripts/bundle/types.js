@@ -19,6 +19,7 @@ const HIDDEN = ['Caller', 'NameServers']
 const STATEMENT = /^(?:import|export|declare|type|interface|class|abstract|const|function|enum)\b/
 const DECLARATION =
   /^(?:export )?(?:declare )?(?:abstract )?(?:class|interface|type|const|function|enum) ([\w$]+)/
+const VALUE_NAME = /^((?:declare )?(?:const|function) )[\w$]+/gm
 /** Comments and texts, which stay as they are; types of an import; names, with a qualified one. */
 const TOKENS =
   /\/\*[\s\S]*?\*\/|'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|import\("([^"]+)"\)\.([\w$]+)|(?<![\w$.])(typeof )?([A-Za-z_$][\w$]*)(?:\.([A-Za-z_$][\w$]*))?(\??:)?/g
@@ -93,7 +94,8 @@ export function joinTypes(entry, packageNames = {}) {
       const key = `${found.key} ${declarations === types}`
       if (text === undefined || written.has(key)) continue
       written.add(key)
-      const joined = rewrite(found.path, text)
+      // `rewrite` takes the name of a constant or function for that of a member.
+      const joined = rewrite(found.path, text).replace(VALUE_NAME, (_, keyword) => keyword + name)
       names.set(name, names.get(name) + joined)
     }
     return name
