@@ -1,4 +1,4 @@
-import { BoundedMap, getOrInsert } from '../../../platform/index.ts'
+import { BoundedMap, getOrInsert, settlesWithin } from '../../../platform/index.ts'
 import {
   logicalQueuesOf,
   type MessageQueue,
@@ -18,6 +18,8 @@ const topicsMax = 10_000
 const timeoutMs = 3_000
 /** Time after which a failed query is repeated, ms. */
 const failureKeptMs = 1_000
+/** How long a request waits for the refresh of an entry, ms. Java waits 3 s for its assignment. */
+const refreshWaitMs = 1_000
 
 interface CachedRoute {
   queues: readonly MessageQueue[] | null
@@ -35,8 +37,8 @@ export class SubscribeRoutes {
   }
 
   /**
-   * Returns the topic's queues; null if the topic is unknown. Old entries are refreshed in the
-   * background.
+   * Returns the topic's queues; null if the topic is unknown. An expired entry serves only while
+   * name servers are slow: it can be of any age, and a consumer drops the groups that it lacks.
    */
   async queuesOf(topic: string): Promise<readonly MessageQueue[] | null> {
     const { clock } = this.#broker.platform
@@ -48,6 +50,7 @@ export class SubscribeRoutes {
     if (known.staleMs <= clock.monotonicMs()) {
       known.refreshing ??= this.#refresh(topic, known)
       if (known.queues === null) await known.refreshing
+      else await settlesWithin(clock, refreshWaitMs, known.refreshing)
     }
     return known.queues
   }

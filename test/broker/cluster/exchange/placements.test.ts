@@ -6,6 +6,7 @@ import {
   PLACEMENTS
 } from '../../../../src/broker/cluster/registration/storedPlacements.ts'
 import type { Broker } from '../../../../src/broker/index.ts'
+import { SubscribeRoutes } from '../../../../src/broker/metadata/assignment/routes.ts'
 import { newTopic } from '../../../../src/broker/metadata/topics/index.ts'
 import { Admin, connect, publishQueues, topic } from '../../../../src/client/index.ts'
 import {
@@ -289,5 +290,18 @@ t.test(
     t.same(packed(), ['b:1:1:6', NO_REPEATS])
     requests.oldNameServers.add('old:9876')
     t.same(packed(), [])
+  })
+)
+
+t.test(
+  'the first assignment after a long pause has the queues of a group that was added meanwhile',
+  withGroups({ loadBalancePollNameServerInterval: '1000' }, async (t, c) => {
+    const routes = new SubscribeRoutes(await c.start('a'))
+    await c.run('updateTopic -c C -t T -r 1 -w 1')
+    t.equal((await routes.queuesOf('T'))?.length, 1)
+    await c.start('b')
+    await c.run('spreadTopics -b b')
+    await c.pause(1_000)
+    t.equal((await routes.queuesOf('T'))?.length, 2)
   })
 )
