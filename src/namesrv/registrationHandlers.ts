@@ -227,6 +227,7 @@ function readRegistration(
     leaderAddress: optionalName('leaderAddress'),
     isRelayed: header.relayed === true,
     forwards: header.topicChanges !== undefined && header.slave !== true,
+    quorum: header.quorum,
     topicChanges: header.topicChanges,
     zoneName: optionalName('__ZONE_NAME'),
     enableActingMaster: header.enableActingMaster ?? null,

@@ -20,6 +20,8 @@ import { type BrokerGroup, LEADER_ID, type TopicQueues } from './routeTypes.ts'
 
 /** Time without a leader after which producers of ordinary topics leave a group, ms. */
 const ELECTION_MS = 30_000
+/** The same while too few members are registered to elect one. It covers a restart. In ms. */
+const NO_QUORUM_MS = 5_000
 /** Id 0 of a missing group without a known address. Connections to it fail at once. */
 const NO_ADDRESS = '0.0.0.0:9'
 
@@ -131,7 +133,8 @@ function forwarderOf(
   const [follower] = [...(group?.members.values() ?? [])]
     .filter(({ forwards }) => forwards)
     .sort((a, b) => +(a.brokerAddr === former) - +(b.brokerAddr === former) || b.seenMs - a.seenMs)
-  const isElecting = nowMs() - (group?.leaderlessSinceMs ?? nowMs()) < ELECTION_MS
+  const limitMs = (group?.members.size ?? 0) < (follower?.quorum ?? 0) ? NO_QUORUM_MS : ELECTION_MS
+  const isElecting = nowMs() - (group?.leaderlessSinceMs ?? nowMs()) < limitMs
   // With one group no key can move, and a producer without queues asks again at each send.
   return isOrdered || (isElecting && table.groups.size > 1) ? follower?.brokerAddr : undefined
 }

@@ -328,6 +328,7 @@ export class RouteTable {
     member.heartbeatTimeoutMs = registration.heartbeatTimeoutMs ?? BROKER_TIMEOUT_MS
     member.filterServers = registration.filterServers
     member.forwards = registration.forwards
+    member.quorum = registration.quorum
     group.members.set(brokerId, member)
     return { previous, member }
   }

@@ -39,6 +39,8 @@ export interface Registration {
   readonly isRelayed?: boolean
   /** Whether it holds requests during an election, and forwards them to the next leader. */
   readonly forwards?: boolean
+  /** Number of members that an election needs; only our followers send it. */
+  readonly quorum?: number | undefined
   /** Version of a LedgerMQ group's topics, the same on all members. */
   readonly topicChanges?: number | undefined
   readonly zoneName: string | null
@@ -69,6 +71,7 @@ export interface Member {
   filterServers: readonly string[]
   /** As in its registration. */
   forwards?: boolean | undefined
+  quorum?: number | undefined
 }
 
 /** All brokers of one name. */

@@ -113,10 +113,11 @@ export class RegistrationRequests {
   /** Returns a registration with all topics. A follower's has none, as name servers ignore them. */
   table(peers: readonly string[] = [], cached: CachedTable | null = null): TableRequest {
     const brokerId = this.#brokerId()
-    const { term } = this.#store.raft.status()
+    const { term, members } = this.#store.raft.status()
     if (brokerId !== LEADER_ID) {
       const body = encodeRegistration({ counter: 0, timestamp: 0, stateVersion: term }, [])
-      const fields = this.knownLeader === null ? { leaderless: true } : {}
+      const quorum = Math.floor(members.filter(({ role }) => role === 'voter').length / 2) + 1
+      const fields = this.knownLeader === null ? { quorum, leaderless: true } : { quorum }
       return { command: this.#register(brokerId, body, false, fields), brokerId, term, topics: 0 }
     }
     // A restored log is many terms ahead, and must not displace the leader of a live group.
@@ -205,6 +206,7 @@ export class RegistrationRequests {
       haServerAddr?: string
       relayed?: true
       leaderless?: boolean
+      quorum?: number
       peers?: string
       tableId?: string
     }

@@ -64,6 +64,7 @@ export const nameServerRequests = {
    * has no leader, and withdraws the one that it registered. `slave`: no election follows the loss
    * of its master. `peers`: the groups that a restarted name server should wait for, joined by `;`.
    * `tableId` names a table that the name server has cached, and replaces the same body next time.
+   * `quorum`: the number of members that an election needs.
    */
   REGISTER_BROKER: define(103, change, {
     fields: {
@@ -71,7 +72,7 @@ export const nameServerRequests = {
       ...{ heartbeatTimeoutMillis: optLong, enableActingMaster: flag, __ZONE_NAME: optText },
       ...{ logId: optText, empty: optText, leaderAddress: optText },
       ...{ relayed: flag, leaderless: flag, topicChanges: optLong, uptimeMs: optLong },
-      ...{ slave: flag, peers: optText, tableId: optText }
+      ...{ slave: flag, peers: optText, tableId: optText, quorum: optInt }
     },
     response: {
       ...{ haServerAddr: optText, masterAddr: optText, tableId: optText },
