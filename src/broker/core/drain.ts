@@ -51,10 +51,10 @@ export interface Drain {
   /** Sends a signed request to a group's leader. Rejects unless the response is SUCCESS. */
   request(brokerName: string, command: RemotingCommand): Promise<RemotingCommand>
   /**
-   * Appends messages at another group, in order and to the queues that they name. With `kind`, they
-   * are one batch and one entry, and those that were in the last batch of that kind are skipped.
+   * Appends messages at another group, in order and to the queues that they name. They are one
+   * batch and one entry, and those that were in the last batch of that kind are skipped.
    */
-  copy(brokerName: string, messages: readonly StoredMessage[], kind?: string): Promise<void>
+  copy(brokerName: string, messages: readonly StoredMessage[], kind: string): Promise<void>
 }
 
 export interface Destination {

@@ -25,6 +25,7 @@ import {
 import { jsonValues, MARKERS_TOPIC, type MessageInput, ValueMap } from '../../../store/index.ts'
 import { ownRecord, STORED_GROUPS } from '../../cluster/registration/storedGroups.ts'
 import type { Drain } from '../../core/drain.ts'
+import { storeOnce } from '../../core/due/index.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { newTopic } from '../../metadata/topics/index.ts'
@@ -89,8 +90,10 @@ export function encodeMoved(messages: readonly StoredMessage[]): Buffer {
   const parts = messages.map(message => {
     const properties = new Map(message.properties)
     properties.delete(MessageProperty.INNER_MULTI_QUEUE_OFFSET)
+    let encoded = encodeProperties(properties)
     // Without its mark, a copy is at worst a duplicate.
-    if (encodeProperties(properties).length > PROPERTIES_BYTES_MAX) properties.delete(DRAINED_FROM)
+    if (encoded.length > PROPERTIES_BYTES_MAX && properties.delete(DRAINED_FROM))
+      encoded = encodeProperties(properties)
     const fields = {
       ...message,
       topicBytes: Buffer.from(message.topic),
@@ -98,7 +101,7 @@ export function encodeMoved(messages: readonly StoredMessage[]): Buffer {
       preparedTransactionOffset: 0,
       bornHost: encodeHost(message.bornHost.address, message.bornHost.port),
       storeHost: encodeHost(message.storeHost.address, message.storeHost.port),
-      properties: encodeProperties(properties)
+      properties: encoded
     }
     const bytes = Buffer.allocUnsafe(storedMessageSize(fields))
     writeStoredMessage(bytes, 0, fields)
@@ -140,7 +143,7 @@ async function storeMoved(
   await term.barrier()
   if (isFenced(ownRecord(broker).state))
     return response(ResponseCode.SERVICE_NOT_AVAILABLE, 'it is being drained too')
-  const key = `${kind ?? ''}@${source}`
+  const key = `${kind}@${source}`
   const known = new Set(LAST_BATCHES.get(store.tables, key))
   const inputs: MessageInput[] = []
   let at = 0
@@ -162,13 +165,13 @@ async function storeMoved(
   const commands = [...LAST_BATCHES.keys(store.tables)]
     .filter(each => STORED_GROUPS.get(store.tables, sourceOf(each))?.state === 'removed')
     .map(each => LAST_BATCHES.put(each, null))
-  if (kind !== undefined) commands.push(LAST_BATCHES.put(key, messages.map(idOf)))
-  const result = await term.append(inputs, { commands })
-  if (result.stored) return response(ResponseCode.SUCCESS)
-  if (result.reason !== 'timeout')
-    return response(ResponseCode.SERVICE_NOT_AVAILABLE, `its log rejects them: ${result.reason}`)
-  await term.barrier()
-  return response(ResponseCode.SUCCESS)
+  commands.push(LAST_BATCHES.put(key, messages.map(idOf)))
+  const last = idOf(messages.findLast(each => !known.has(idOf(each)))!)
+  const isSet = () => LAST_BATCHES.get(store.tables, key)?.includes(last) === true
+  const outcome = await storeOnce(broker, term, inputs, { commands, isSet })
+  if (outcome === true) return response(ResponseCode.SUCCESS)
+  term.throwIfEnded()
+  return response(ResponseCode.SERVICE_NOT_AVAILABLE, `its log rejects them: ${outcome || 'busy'}`)
 }
 
 /** The time distinguishes messages that had one position before and after a fork (R-F3). */

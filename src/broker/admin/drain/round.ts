@@ -15,7 +15,7 @@ import {
 } from '../../../protocol/index.ts'
 import { type Command, NUMBER_VALUES, type QueueRef, ValueMap } from '../../../store/index.ts'
 import { ownRecord, recordedGroups } from '../../cluster/registration/storedGroups.ts'
-import { batchesOf, type Destination, type Drain } from '../../core/drain.ts'
+import type { Destination, Drain } from '../../core/drain.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { queryRoute } from '../../metadata/assignment/routes.ts'
 import { isStatic, ownerOfWaiting } from '../../metadata/staticTopics/mapping.ts'
@@ -115,17 +115,15 @@ export class Round implements Drain {
     throw new Error(`${brokerName} responds with code ${reply.code}: ${reply.remark ?? ''}`)
   }
 
-  async copy(brokerName: string, messages: readonly StoredMessage[], kind?: string): Promise<void> {
+  async copy(brokerName: string, messages: readonly StoredMessage[], kind: string): Promise<void> {
     const { config, platform } = this.#broker
     const { deliveries } = platform.memory.shares
     const fields = { source: config.settings.brokerName, kind }
-    for await (const batch of kind === undefined ? batchesOf(messages) : [messages]) {
-      const body = encodeMoved(batch)
-      const command = requestOf(RequestCode.STORE_MOVED_MESSAGES, fields, body)
-      // The messages are read already, and a drain has only one batch at a time.
-      deliveries.forceAcquire(2 * body.length)
-      await this.request(brokerName, command).finally(() => deliveries.release(2 * body.length))
-    }
+    const body = encodeMoved(messages)
+    const command = requestOf(RequestCode.STORE_MOVED_MESSAGES, fields, body)
+    // The messages are read already, and a drain has only one batch at a time.
+    deliveries.forceAcquire(2 * body.length)
+    await this.request(brokerName, command).finally(() => deliveries.release(2 * body.length))
   }
 }
 

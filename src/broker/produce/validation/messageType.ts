@@ -1,6 +1,5 @@
 import {
   ByteRange,
-  decodeProperties,
   findProperty,
   MessageProperty,
   type MessageType,
@@ -11,6 +10,7 @@ import type { TopicSettings } from '../../../store/index.ts'
 import type { PropertyScan } from './propertyScan.ts'
 
 const SHARDING_KEY = Buffer.from(MessageProperty.SHARDING_KEY)
+const TRANSACTION = Buffer.from(MessageProperty.TRAN_MSG)
 const range = new ByteRange()
 
 /**
@@ -47,6 +47,7 @@ export function typeProblem(
 }
 
 /** Returns whether another group may store a send. A transaction is ended where it was sent. */
-export function isForwardable(properties: Parameters<typeof decodeProperties>[0]): boolean {
-  return decodeProperties(properties).get(MessageProperty.TRAN_MSG) !== 'true'
+export function isForwardable(properties: Buffer): boolean {
+  if (!findProperty(properties, 0, properties.length, TRANSACTION, range)) return true
+  return properties.toString('latin1', range.start, range.end).toLowerCase() !== 'true'
 }

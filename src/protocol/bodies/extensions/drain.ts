@@ -46,12 +46,8 @@ export type DrainStatus = Of<typeof DrainStatus>
 export const TopicReaders = bean('TopicReaders', { groups: mapOf(list(text())) })
 export type TopicReaders = Of<typeof TopicReaders>
 
-/** A topic of a draining group, with the consumer groups that read it, and those that may not. */
-export const TopicOffer = bean('TopicOffer', {
-  config: TopicConfig,
-  groups: list(text()),
-  forbiddenGroups: list(text())
-})
+/** A topic of a draining group, with the consumer groups that read it. */
+export const TopicOffer = bean('TopicOffer', { config: TopicConfig, groups: list(text()) })
 
 /**
  * Property of a drain's copy of a message. Subscribers without a consumer group skip it, because

@@ -247,7 +247,7 @@ export const brokerRequests = {
   }),
   /** Appends the stored messages of the draining group `source`. */
   STORE_MOVED_MESSAGES: define(710_162, [...write, 'countsAsInput'], {
-    fields: { source: text, kind: optText },
+    fields: { source: text, kind: text },
     permission: servers
   }),
   /** Adds the recurring job of a draining group, unless there is one with its name. */

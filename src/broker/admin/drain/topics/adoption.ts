@@ -46,7 +46,7 @@ async function adopt(
 ): Promise<RemotingCommand> {
   const { store, topics, registration } = broker
   const { topic: name, opens, repeats = 1, replaces } = request.header
-  const { config, groups, forbiddenGroups } = request.decodeBody()
+  const { config, groups } = request.decodeBody()
   const offered: TopicSettings = {
     ...config,
     topicName: name,
@@ -60,7 +60,6 @@ async function adopt(
   const isPrepared =
     present?.writeQueueNums === offered.writeQueueNums && present.successor === undefined
   if (!wasOpen && !isPrepared) {
-    for (const group of forbiddenGroups) await broker.forbidden.set(term, group, name, true)
     const readQueueNums = Math.max(offered.readQueueNums, present?.readQueueNums ?? 0)
     await putTopic(
       term,

@@ -136,9 +136,6 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
   ): Promise<number> {
     const name = topic.topicName
     const config = { ...topicConfigOf(topic), perm: topic.successor?.perm ?? topic.perm }
-    const forbiddenGroups = [...this.#broker.forbidden.byGroup()].flatMap(([group, names]) =>
-      names.includes(name) ? [group] : []
-    )
     const command = requestOf(
       RequestCode.ADOPT_TOPIC,
       { topic: name, ...fields },
@@ -146,8 +143,7 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
         config,
         groups: groups.filter(
           group => this.#broker.modes.forGroup(name, group).subQueues === undefined
-        ),
-        forbiddenGroups
+        )
       }
     )
     return responseHeader(RequestCode.ADOPT_TOPIC, await drain.request(to, command)).position
