@@ -42,6 +42,7 @@ import { lockHandlers } from './metadata/locks/index.ts'
 import { offsetHandlers } from './metadata/offsets/index.ts'
 import { withStaticTopics } from './metadata/staticTopics/index.ts'
 import { FailedMessages } from './produce/failed/index.ts'
+import { deduplicationStep } from './produce/jobs/holdLog.ts'
 import { JobSends } from './produce/jobs/sendJob.ts'
 import { requestReplyHandlers } from './produce/reply/index.ts'
 import { SendPath, sending } from './produce/send/index.ts'
@@ -133,7 +134,7 @@ export function createFeatures(
     requests(broker.sites.handlers()),
     // produce
     sending(sends, jobs.sendWithKey),
-    requests(jobs.handler),
+    { ...requests(jobs.handler), drain: [deduplicationStep(broker)] },
     requests(requestReplyHandlers(sends, broker.limits, broker.platform.memory)),
     transactions(broker),
     { lead: term => void term.hold(new FailedMessages(broker, term, sends.validator)) },

@@ -2,7 +2,7 @@
 import t from 'tap'
 import { ownRecord } from '../../src/broker/cluster/registration/storedGroups.ts'
 import type { Broker } from '../../src/broker/index.ts'
-import { Admin, Producer } from '../../src/client/index.ts'
+import { Admin, connect, Producer } from '../../src/client/index.ts'
 import { publishGroups } from '../../src/client/parts.ts'
 import {
   PullSysFlag,
@@ -223,3 +223,41 @@ t.test(
     t.strictSame(publishGroups(await admin.route('T')), ['a', 'a'])
   })
 )
+
+t.test(
+  'light message queues without offsets are awaited, unless their topic is copied',
+  withGroups({}, async (t, c) => {
+    const { send, commit } = clientsOf(c)
+    const [a, b] = [await c.start('a'), await c.start('b')]
+    const inbox = { INNER_MULTI_DISPATCH: '%LMQ%inbox' }
+    for (const line of [TOPIC, `${TOPIC}2`]) await c.run(line)
+    await send(a, inbox)
+    await c.run(`${DRAIN} a`)
+    t.equal(b.store.queues.maxOffset('%LMQ%inbox', 0), 1)
+    await c.start('c')
+    for (const properties of [{}, {}, inbox]) await send(b, properties, 'T2')
+    await commit(b, 'G', 3, 'T2')
+    t.match(await c.run(`${DRAIN} b`, 2), /wait +no group has an offset in %LMQ%inbox/)
+    await c.run(`${DRAIN} b --discard lmq`)
+    await c.pause(6_000)
+    t.equal(ownRecord(b).state, 'empty')
+  })
+)
+
+for (const discards of [false, true])
+  t.test(
+    `a drain awaits deduplication keys until they ${discards ? 'are discarded' : 'expire'}`,
+    withGroups({}, async (t, c) => {
+      await c.start('a')
+      await c.run(TOPIC)
+      await c.start('b')
+      const mq = await connect(c.cluster.nameServerAddresses, { platform: c.client.platform })
+      const send = () => mq.send('T', 1, { deduplicationKey: 'k', deduplicationWindowMs: 120_000 })
+      await send()
+      t.match(await c.run(`${DRAIN} a`, 2), /deduplication windows +1 +wait/)
+      await c.pause(31_000)
+      t.match(await send(), { isDuplicate: true })
+      if (!discards) await c.pause(90_000)
+      await c.run(`${DRAIN} a${discards ? ' --discard keys' : ''}`)
+    })
+  )

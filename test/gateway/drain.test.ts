@@ -11,7 +11,7 @@ import { backendOf, Collector, producerOf, startCluster } from '../client/cluste
 import { gatewayAccount } from '../helpers/checklist.ts'
 import { MqttClient, startGateway } from '../mqtt/mqttClient.ts'
 
-async function twoGroups(t: Test) {
+async function twoGroups(t: Test, options = '') {
   const a = await startCluster(t, 1, { brokerName: 'a' })
   const b = await startCluster(t, 1, { brokerName: 'b', namesrvAddr: a.nameServer })
   await Promise.all([a.settled(), b.settled()])
@@ -30,7 +30,7 @@ async function twoGroups(t: Test) {
     const io = { stdout: write, stderr: write, platform, env }
     return { status: await runMqadmin(line.split(' '), io), text }
   }
-  const drain = (more = '') => mqadmin(`drainBrokerGroup -b a --routeWait 0${more}`)
+  const drain = (more = '') => mqadmin(`drainBrokerGroup -b a --routeWait 0${options}${more}`)
   /** Drains until the group is fenced, and resolves to what it owes then. */
   const fence = async (): Promise<string> => {
     await eventually(async () => {
@@ -45,7 +45,7 @@ async function twoGroups(t: Test) {
     await a.kill(a.leader())
     await eventually(async () => (await mqadmin('removeBrokerGroup -b a')).status === 0)
   }
-  return { a, b, fence, remove }
+  return { a, b, mqadmin, fence, remove }
 }
 
 for (const home of ['a', 'b'])
@@ -213,4 +213,28 @@ t.test('sends and transactions with an outdated route go to another group, in or
     maxMessages: 32
   })
   t.equal(messages.map(({ body }) => body).join(''), '1234')
+})
+
+t.test('an ordered topic that only a session reads moves, and its backlog is awaited', async t => {
+  const { a, b, mqadmin, fence, remove } = await twoGroups(t, ' --discard ordered')
+  await mqadmin(`updateTopic -b ${a.leader().address} -t Plant -r 1 -w 1 -o true`)
+  await eventually(() => a.admin.requester.routes.refresh('Plant'))
+  const connect = async (clientId: string, port: number) => {
+    const client = new MqttClient(t, port, 4)
+    await client.connect({ clientId, clean: false })
+    return client
+  }
+  const stopped = await startGateway(t, a.nameServer)
+  await (await connect('owed', stopped.port)).subscribe('Plant/owed')
+  await stopped.stop()
+  const { port } = await startGateway(t, a.nameServer)
+  const sender = await connect('sender', port)
+  await sender.publish('Plant/owed', 'old')
+  t.match(await fence(), /MQTT messages.*the client owed:/)
+  const returned = await connect('owed', port)
+  t.equal((await returned.message()).text, 'old')
+  await remove()
+  t.equal(b.leader().store.queues.maxOffset('Plant', 0), 0, 'no copy follows newer messages')
+  await sender.publish('Plant/owed', 'new')
+  t.equal((await returned.message()).text, 'new')
 })

@@ -2,6 +2,7 @@ import { absenceText, ClientError, isMissing, isRejection } from '../../client/i
 import { pause, reasonOf } from '../../platform/index.ts'
 import {
   type Debt,
+  DISCARDABLE,
   type DrainStatus,
   isFenced,
   RequestCode,
@@ -31,6 +32,10 @@ export const drainBrokerGroup = command({
   options: {
     brokerName: required('b', 'name of the broker group'),
     dryRun: flag('', 'only show what the group owes'),
+    discard: value(
+      '',
+      'debts to give up, separated by commas: keys (of deduplication), lmq and ordered (messages of such queues and topics without a consumer group)'
+    ),
     timeout: value('', 'seconds after which to stop with exit status 2; default: never', integer),
     routeWait: value(
       '',
@@ -39,10 +44,13 @@ export const drainBrokerGroup = command({
       ROUTE_WAIT_SECONDS
     )
   },
-  async *run(context, { brokerName, dryRun, timeout, routeWait }) {
+  async *run(context, { brokerName, dryRun, discard, timeout, routeWait }) {
+    if (discard?.split(',').some(name => !DISCARDABLE.some(kind => kind === name)))
+      throw new CommandError(`--discard takes ${DISCARDABLE.join(', ')}, not ${discard}`)
     const group = await brokersNamed(context, brokerName)
     if (isMissing(group)) throw new CommandError(absenceText(group))
-    const drain = new GroupDrain(context, brokerName, await statusOf(context, brokerName))
+    const status = await statusOf(context, brokerName, discard)
+    const drain = new GroupDrain(context, brokerName, status, discard)
     await drain.begin()
     if (!dryRun) await drain.run((timeout ?? Number.POSITIVE_INFINITY) * 1_000, routeWait * 1_000)
     const report = drain.report()
@@ -78,12 +86,20 @@ export const drainBrokerGroup = command({
   }
 })
 
-function statusOf(context: CommandContext, brokerName: string): Promise<DrainStatus> {
+function statusOf(
+  context: CommandContext,
+  brokerName: string,
+  discard: string | null
+): Promise<DrainStatus> {
   return callLeader(context, brokerName, address =>
-    context.admin.caller.query(address, RequestCode.GET_DRAIN_STATUS).catch((error: unknown) => {
-      if (!isRejection(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)) rethrow(error)
-      throw new CommandError(`${brokerName} runs RocketMQ or an older version, which cannot drain`)
-    })
+    context.admin.caller
+      .query(address, RequestCode.GET_DRAIN_STATUS, { discard })
+      .catch((error: unknown) => {
+        if (!isRejection(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)) rethrow(error)
+        throw new CommandError(
+          `${brokerName} runs RocketMQ or an older version, which cannot drain`
+        )
+      })
   )
 }
 
@@ -101,6 +117,7 @@ function debtText({ kind, subject, count, reason }: Debt): string {
 class GroupDrain {
   readonly #context: CommandContext
   readonly #name: string
+  readonly #discard: string | null
   #status: DrainStatus
   #atStart: ReadonlyMap<string, number> = new Map()
   /** Kinds that `TOOL_STEPS` move, of which the broker keeps no balance. */
@@ -109,7 +126,8 @@ class GroupDrain {
   /** The lines of the last round, without their numbers. */
   #shown: ReadonlySet<string> = new Set()
 
-  constructor(context: CommandContext, name: string, status: DrainStatus) {
+  constructor(context: CommandContext, name: string, status: DrainStatus, discard: string | null) {
+    this.#discard = discard
     this.#context = context
     this.#name = name
     this.#status = status
@@ -158,7 +176,8 @@ class GroupDrain {
     for (const step of due)
       await step.move?.(context, name, targets).catch(error => problems.push(reasonOf(error)))
     const debts = await this.#owed(due)
-    const fields = { version, advances: mayAdvance && debts.length + problems.length === 0 }
+    const advances = mayAdvance && debts.length + problems.length === 0
+    const fields = { version, advances, discard: this.#discard }
     const status = await callLeader(context, name, address =>
       caller.query(address, RequestCode.DRAIN_BROKER_GROUP, fields).catch(rethrow)
     )

@@ -1,6 +1,7 @@
 /** The interface between features and the drain of their broker group (src/broker/admin/drain). */
 import {
   type Debt,
+  type Discardable,
   decodeStoredMessages,
   type GroupState,
   type RemotingCommand,
@@ -42,6 +43,8 @@ export interface Drain {
   /** The cluster's other active groups, sorted. Never empty in `move`. */
   readonly targets: readonly string[]
   hasTime(): boolean
+  /** Returns whether the operator gives up these debts. */
+  discards(kind: Discardable): boolean
   /** Returns the command that adds to the balance. Apply it before the next one of its kind. */
   moved(kind: string, count: number): Command
   /** Resolves to null for an unknown topic. Rejects if no name server responds. */

@@ -8,7 +8,7 @@ import type { Command } from '../tables/commands.ts'
 import type { StoreTables } from '../tables/tables.ts'
 import { TEXT_VALUES, ValueMap } from '../values/valueMap.ts'
 
-/** Keys are `untilMs position`; values are empty. */
+/** Keys are `untilMs position`; values are empty for deduplication keys, as all of 0.4.0. */
 const HOLDS = new ValueMap('logHolds', TEXT_VALUES)
 
 /** Keeps the log from `position` on. */
@@ -16,19 +16,22 @@ export interface LogHold {
   /** Log time, ms. */
   readonly untilMs: number
   readonly position: number
+  /** Whether it may cover a deduplication window, for which a drain waits. */
+  readonly isForKeys?: boolean
 }
 
 /** Returns all holds, including expired ones. */
 export function holdsOf(tables: StoreTables): LogHold[] {
-  return Array.from(HOLDS.keys(tables), key => {
+  return Array.from(HOLDS.entries(tables), ([key, value]) => {
     const [untilMs, position] = key.split(' ').map(Number)
-    return { untilMs: untilMs!, position: position! }
+    return { untilMs: untilMs!, position: position!, isForKeys: value === '' }
   })
 }
 
 /** Returns the command that adds or removes a hold. */
-export function holdCommand({ untilMs, position }: LogHold, change: 'add' | 'remove'): Command {
-  return HOLDS.put(`${untilMs} ${position}`, change === 'add' ? '' : null)
+export function holdCommand(hold: LogHold, change: 'add' | 'remove'): Command {
+  const value = hold.isForKeys ? '' : 'other'
+  return HOLDS.put(`${hold.untilMs} ${hold.position}`, change === 'add' ? value : null)
 }
 
 /** Returns the first position that must not expire at this log time; infinite if there is none. */

@@ -5,6 +5,7 @@ import {
   groupRecordText,
   isFenced,
   RequestCode,
+  type RequestOf,
   ResponseCode,
   requestOf,
   response,
@@ -21,7 +22,7 @@ import type { AdminContext } from '../context.ts'
 import { clusterStep, metadataStep } from './clusterStep.ts'
 import { BROADCAST, COPIED, FILTERED, QueuedStep } from './queuedStep.ts'
 import { adoptReaders, readersOf, readersStep } from './readers.ts'
-import { MOVED, Round } from './round.ts'
+import { DISCARDED, MOVED, Round } from './round.ts'
 import { TOPICS } from './topics/topicsStep.ts'
 
 /** Interval at which an empty group counts again if its log has grown, ms. */
@@ -78,13 +79,12 @@ export class DrainService implements Feature<AdminContext> {
   handlers(): Handlers<AdminContext> {
     return {
       GET_DRAIN_STATUS: async (request, _caller, broker) => {
-        const round = new Round(broker, broker.term)
+        const round = new Round(broker, broker.term, request.header.discard)
         const count = await this.#count(round, [this.#cluster, ...this.#steps()])
         return responseTo(request, {}, this.#status(round, count))
       },
       DRAIN_BROKER_GROUP: async (request, _caller, { term }) => {
-        const { version, advances = false } = request.header
-        const status = await this.#rounds.run(() => this.#run(term, version, advances))
+        const status = await this.#rounds.run(() => this.#run(term, request))
         return responseTo(request, {}, status)
       },
       EXCHANGE_TOPIC_READERS: async (request, _caller, broker) => {
@@ -138,16 +138,18 @@ export class DrainService implements Feature<AdminContext> {
   }
 
   /** Runs one round, unless the record has changed since the command saw `version`. */
-  async #run(term: LeaderTerm, version: number, advances: boolean): Promise<DrainStatus> {
+  async #run(term: LeaderTerm, request: RequestOf<'DRAIN_BROKER_GROUP'>): Promise<DrainStatus> {
+    const { version, advances = false, discard } = request.header
     // A deposed leader must not copy what its successor has moved.
     await term.barrier()
     this.#applyFence(term)
     await this.#recount(term)
-    const round = new Round(this.#broker, term)
+    const round = new Round(this.#broker, term, discard)
     const count = await this.#count(round, [this.#cluster])
     const mayMove = round.version === version && round.state !== 'empty' && isSettled(count)
     const due = this.#steps().filter(({ stage }) => round.isFenced || stage === 'writable')
     if (mayMove && !round.isFenced) await this.#clearCancelled(term)
+    else if (mayMove && discard !== undefined) await term.execute(DISCARDED.put('', discard))
     for (const step of mayMove ? due : []) {
       round.nextStep()
       await step.move?.(round).catch(error => count.problems.push(reasonOf(error)))
@@ -181,11 +183,11 @@ export class DrainService implements Feature<AdminContext> {
     this.#applyFence(term)
   }
 
-  /** Removes the offsets of a cancelled drain: their topics may have been replaced since. */
+  /** Removes the progress of a cancelled drain: its topics may have been replaced since. */
   async #clearCancelled(term: LeaderTerm): Promise<void> {
     const { tables } = this.#broker.store
-    for (const offsets of [COPIED, BROADCAST, FILTERED])
-      for (const key of [...offsets.keys(tables)]) await term.execute(offsets.put(key, null))
+    for (const values of [COPIED, BROADCAST, FILTERED, DISCARDED])
+      for (const key of [...values.keys(tables)]) await term.execute(values.put(key, null))
   }
 
   /** Revokes `empty` if the group has debts again. */

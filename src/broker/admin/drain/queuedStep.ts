@@ -4,7 +4,7 @@ import {
   DLQ_PREFIX,
   isGatewayTopic,
   isHoldingTopic,
-  liteTopicOf,
+  keepsOrder,
   markDrainCopy,
   PRECONDITIONS,
   RETRY_PREFIX,
@@ -22,15 +22,9 @@ import {
 import { batchesOf, type Drain, type DrainStep, storedMessages } from '../../core/drain.ts'
 import { Yielder } from '../../core/largeResponses.ts'
 import type { AdminContext } from '../context.ts'
+import { LightDebts } from './lightDebts.ts'
 import { copyToDestinations, isCreatedOnDemand } from './movedMessages.ts'
-import {
-  exchangeReaders,
-  isAwaited,
-  isBroadcasting,
-  isOfTool,
-  type Readers,
-  readersOf
-} from './readers.ts'
+import { exchangeReaders, isBroadcasting, isOfTool, type Readers, readersOf } from './readers.ts'
 
 /** Offsets up to which queues were copied to other groups, by `topic@queueId`. */
 export const COPIED = new ValueMap('drainCopied', NUMBER_VALUES)
@@ -47,17 +41,20 @@ const UNCONSUMED = 'unconsumed messages'
 export class QueuedStep implements DrainStep {
   readonly stage = 'fenced'
   readonly #broker: AdminContext
+  readonly #light: LightDebts
   readonly #isOwned: (topic: TopicSettings) => boolean
 
   /** `isOwned` returns whether another step accounts for a topic. */
   constructor(broker: AdminContext, isOwned: (topic: TopicSettings) => boolean) {
     this.#broker = broker
+    this.#light = new LightDebts(broker)
     this.#isOwned = isOwned
   }
 
   async owed(drain: Drain): Promise<Debt[]> {
     const yielder = new Yielder(this.#broker.platform.clock)
     const debts: Debt[] = []
+    const copied = new Set<string>()
     const others = drain.state === 'empty' ? [] : drain.targets
     const readers = await this.#readers(drain, others).catch((error: unknown) => {
       const reason = reasonOf(error)
@@ -67,7 +64,8 @@ export class QueuedStep implements DrainStep {
     for (const [topic, groups] of readers) {
       await yielder.step()
       for (const group of groups) debts.push(...(await this.#lag(topic, group, yielder)))
-      const kind = this.#movedKind(topic, groups)
+      const kind = this.#movedKind(drain, topic, groups)
+      if (kind === UNCONSUMED && this.#isCopiedWhole(topic)) copied.add(topic)
       if (kind !== null) {
         const count = this.#count(topic, queue => this.#firstToMove(queue))
         debts.push({ kind, subject: topic, count, action: 'move', reason: '' })
@@ -83,7 +81,8 @@ export class QueuedStep implements DrainStep {
     }
     const count = STRANDED.size(this.#broker.store.tables)
     debts.push({ kind: 'due retries', subject: '', count, action: 'wait', reason: '' })
-    return debts.concat(await this.#lightLag(yielder))
+    const areCopied = debts.every(debt => debt.count === 0)
+    return debts.concat(await this.#light.owed(drain, areCopied ? copied : new Set(), yielder))
   }
 
   async move(drain: Drain): Promise<void> {
@@ -91,7 +90,7 @@ export class QueuedStep implements DrainStep {
     const yielder = new Yielder(this.#broker.platform.clock)
     for (const [topic, groups] of await this.#readers(drain, drain.targets)) {
       await yielder.step()
-      const kind = this.#movedKind(topic, groups)
+      const kind = this.#movedKind(drain, topic, groups)
       const broadcasting = this.#broadcasting(topic)
       for (const queueId of queues.queueIds(topic)) {
         const queue = { topic, queueId }
@@ -163,26 +162,6 @@ export class QueuedStep implements DrainStep {
       : 'no consumer is registered: start one, or use skipAccumulatedMessage or deleteSubGroup'
   }
 
-  /** Counts the lag in light message queues, by group. Lite topics count with their parent. */
-  async #lightLag(yielder: Yielder): Promise<Debt[]> {
-    const { tables, queues } = this.#broker.store
-    const debts = new Map<string, Debt>()
-    for (const { name: topic } of tables.light.all()) {
-      await yielder.step()
-      for (const group of liteTopicOf(topic) === null ? tables.groupsOf(topic) : []) {
-        const queue = { group, topic, queueId: 0 }
-        const lag =
-          Math.max(0, queues.count(topic, 0, queues.nextOffset(queue))) +
-          tables.pops.inFlight(queue)
-        if (lag === 0 || !isAwaited(this.#broker, topic, group)) continue
-        const count = lag + (debts.get(group)?.count ?? 0)
-        const reason = `some are in ${topic}: consume them, or use deleteSubGroup`
-        debts.set(group, { kind: 'lag', subject: `%LMQ%*@${group}`, count, action: 'wait', reason })
-      }
-    }
-    return [...debts.values()]
-  }
-
   #nextOffset(queue: QueueRef, group: string): number {
     const { tables, queues } = this.#broker.store
     const next = Math.max(queues.nextOffset({ ...queue, group }), this.#offset(COPIED, queue))
@@ -219,15 +198,24 @@ export class QueuedStep implements DrainStep {
   }
 
   /** Returns the kind of the topic's messages if they move; otherwise null. */
-  #movedKind(topic: string, groups: ReadonlySet<string>): string | null {
+  #movedKind(drain: Drain, topic: string, groups: ReadonlySet<string>): string | null {
     const broker = this.#broker
     if (topic.startsWith(DLQ_PREFIX)) return 'dead letters'
     if (groups.size > 0 || isGatewayTopic(topic) || this.#broadcasting(topic).length > 0)
       return null
     if (topic === SystemTopic.TRANS_CHECK_MAX_TIME) return 'abandoned transactions'
     if (topic === broker.config.values.msgTraceTopicName) return 'traces'
+    const settings = broker.topics.find(topic)
+    if (drain.discards('ordered') && settings && isOrderedTopic(settings)) return null
     const isKept = !broker.topics.isSystem(topic) || isCreatedOnDemand(broker, topic)
     return isKept ? UNCONSUMED : null
+  }
+
+  /** Returns whether no former consumer makes `#firstToMove` skip messages. */
+  #isCopiedWhole(topic: string): boolean {
+    const { tables, queues } = this.#broker.store
+    const wasBroadcast = (queueId: number) => BROADCAST.has(tables, keyOf({ topic, queueId }))
+    return tables.groupsOf(topic).every(isOfTool) && !queues.queueIds(topic).some(wasBroadcast)
   }
 
   #firstToMove(queue: QueueRef): number {
@@ -289,6 +277,10 @@ export class QueuedStep implements DrainStep {
       count += Math.max(0, queues.count(topic, queueId, from({ topic, queueId })))
     return count
   }
+}
+
+function isOrderedTopic(topic: TopicSettings): boolean {
+  return keepsOrder(topic) || (topic.successor ?? topic.mapping) !== undefined
 }
 
 function deadLetterGroup(topic: string): string | null {

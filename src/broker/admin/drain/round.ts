@@ -1,6 +1,7 @@
 import { getOrInsert } from '../../../platform/index.ts'
 import {
   compareText,
+  type Discardable,
   type GroupState,
   isFenced,
   javaHash,
@@ -13,7 +14,13 @@ import {
   TopicPerm,
   type TopicRouteData
 } from '../../../protocol/index.ts'
-import { type Command, NUMBER_VALUES, type QueueRef, ValueMap } from '../../../store/index.ts'
+import {
+  type Command,
+  NUMBER_VALUES,
+  type QueueRef,
+  TEXT_VALUES,
+  ValueMap
+} from '../../../store/index.ts'
 import { ownRecord, recordedGroups } from '../../cluster/registration/storedGroups.ts'
 import type { Destination, Drain } from '../../core/drain.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
@@ -24,6 +31,8 @@ import { encodeMoved } from './movedMessages.ts'
 
 /** Numbers that were moved to other groups, by kind. */
 export const MOVED = new ValueMap('drainBalance', NUMBER_VALUES)
+/** The last `--discard` behind the fence. It also applies to counts without the command. */
+export const DISCARDED = new ValueMap('drainDiscarded', TEXT_VALUES)
 /** Time after which a step pauses, so that the command shows progress, ms. */
 const STEP_MS = 2_000
 /** Another group may take as long for a request as for its slowest commit, ms. */
@@ -38,16 +47,18 @@ export class Round implements Drain {
   readonly isFenced: boolean
   readonly targets: readonly string[]
   readonly #broker: AdminContext
+  readonly #discard: string | undefined
   readonly #routes = new Map<string, Promise<TopicRouteData | 'unknown' | null>>()
   #untilMs: number | null = null
 
-  constructor(broker: AdminContext, term: LeaderTerm) {
+  constructor(broker: AdminContext, term: LeaderTerm, discard?: string) {
     const { state, version } = ownRecord(broker)
     this.#broker = broker
     this.term = term
     this.state = state
     this.version = version
     this.isFenced = isFenced(state)
+    this.#discard = discard ?? (this.isFenced ? DISCARDED.get(broker.store.tables, '') : undefined)
     this.targets = [...recordedGroups(broker)]
       .flatMap(([name, record]) => (record.state === 'active' ? name : []))
       .filter(name => name !== broker.config.settings.brokerName)
@@ -60,6 +71,10 @@ export class Round implements Drain {
     this.#untilMs ??= nowMs + STEP_MS
     const isCancelled = ownRecord(this.#broker).version !== this.version
     return this.term.isActive && !isCancelled && nowMs < this.#untilMs
+  }
+
+  discards(kind: Discardable): boolean {
+    return this.#discard?.split(',').includes(kind) === true
   }
 
   nextStep(): void {

@@ -1,4 +1,5 @@
 import { holdCommand, holdsOf, type LogHold, type Store } from '../../../store/index.ts'
+import type { DrainStep } from '../../core/drain.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 
 /**
@@ -16,10 +17,16 @@ const lastUsed = new WeakMap<object, LogHold>()
 const writing = new WeakMap<LeaderTerm, Map<string, Promise<void>>>()
 
 /** Returns whether a hold retains the log from `position` on for at least `forMs`. */
-export function isLogHeld(store: Store, position: number, forMs: number): boolean {
+export function isLogHeld(
+  store: Store,
+  position: number,
+  forMs: number,
+  isForKeys: boolean
+): boolean {
   const { tables } = store
   const untilMs = store.raft.timeMs() + forMs
-  const covers = (hold: LogHold): boolean => hold.untilMs >= untilMs && hold.position <= position
+  const covers = (hold: LogHold): boolean =>
+    hold.untilMs >= untilMs && hold.position <= position && (hold.isForKeys === true || !isForKeys)
   const last = lastUsed.get(tables)
   if (last !== undefined && covers(last)) return true
   const found = holdsOf(tables).find(covers)
@@ -35,9 +42,10 @@ export async function holdLog(
   term: LeaderTerm,
   store: Store,
   position: number,
-  forMs: number
+  forMs: number,
+  isForKeys = false
 ): Promise<void> {
-  if (isLogHeld(store, position, forMs)) return
+  if (isLogHeld(store, position, forMs, isForKeys)) return
   const nowMs = store.raft.timeMs()
   // A power of two, so that similar durations share their holds.
   const roundMs = 2 ** Math.floor(Math.log2(forMs * STEP_RATIO))
@@ -47,16 +55,32 @@ export async function holdLog(
   const start = position - (position % store.segmentBytes)
   // All sends of a burst need the same hold.
   const open = writing.get(term) ?? new Map<string, Promise<void>>()
-  const key = `${untilMs} ${start}`
-  const written =
-    open.get(key) ?? write(term, store, untilMs, start).finally(() => open.delete(key))
+  const hold = { untilMs, position: start, isForKeys }
+  const keyOf = (forKeys: boolean): string => `${untilMs} ${start} ${forKeys}`
+  const key = keyOf(isForKeys || open.has(keyOf(true)))
+  const written = open.get(key) ?? write(term, store, hold).finally(() => open.delete(key))
   writing.set(term, open.set(key, written))
   await written
 }
 
-async function write(term: LeaderTerm, store: Store, untilMs: number, at: number): Promise<void> {
+async function write(term: LeaderTerm, store: Store, added: LogHold): Promise<void> {
   const nowMs = store.raft.timeMs()
-  await term.execute(holdCommand({ untilMs, position: at }, 'add'))
+  await term.execute(holdCommand(added, 'add'))
   const ended = holdsOf(store.tables).filter(hold => hold.untilMs <= nowMs)
   await Promise.all(ended.map(hold => term.execute(holdCommand(hold, 'remove'))))
+}
+
+/** Returns the step that waits for deduplication keys. Their hashes name no group to move to. */
+export function deduplicationStep({ store }: { readonly store: Store }): DrainStep {
+  return {
+    stage: 'fenced',
+    async owed(drain) {
+      const ends = holdsOf(store.tables).map(hold => (hold.isForKeys ? hold.untilMs : 0))
+      const seconds = Math.ceil((Math.max(0, ...ends) - store.raft.timeMs()) / 1_000)
+      // A send that the fence rejects writes a hold too.
+      if (seconds <= 0 || drain.state === 'empty' || drain.discards('keys')) return []
+      const reason = `clients look up its keys for another ${seconds} s: wait, or use --discard keys`
+      return [{ kind: 'deduplication windows', subject: '', count: 1, action: 'wait', reason }]
+    }
+  }
 }

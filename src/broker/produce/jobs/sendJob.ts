@@ -129,7 +129,7 @@ export class JobSends {
     if (mayHaveMarker(store, name, sinceMs)) return false
     if (isUnique && mayHaveMarker(store, relocatedName(name), sinceMs)) return false
     const { endPosition } = store.lookups
-    if (!isLogHeld(store, endPosition, markerLifeMs(withinMs))) {
+    if (!isLogHeld(store, endPosition, markerLifeMs(withinMs), !isUnique)) {
       if (!isUnique) return false
       // It precedes the message in the log. If it fails, the next send writes it again.
       holdLog(term, store, endPosition, markerLifeMs(0)).catch(() => {})
@@ -256,7 +256,7 @@ export class JobSends {
     const first = await duplicateOf(store, key, ownId)
     if (first !== null)
       return first.key === ownId ? this.responseOf(first) : this.duplicate(first, caller)
-    await holdLog(term, store, store.lookups.endPosition, markerLifeMs(key.withinMs))
+    await holdLog(term, store, store.lookups.endPosition, markerLifeMs(key.withinMs), true)
     return await this.storeMarked(term, key.name, request, caller, null)
   }
 }

@@ -8,6 +8,10 @@ import { TopicConfig } from '../topics.ts'
 /** The kind of the debts that are conditions of a drain instead of data. */
 export const PRECONDITIONS = 'preconditions'
 
+/** The debts that an operator can give up with `drainBrokerGroup --discard`. */
+export const DISCARDABLE = ['keys', 'lmq', 'ordered'] as const
+export type Discardable = (typeof DISCARDABLE)[number]
+
 /** Something that would be lost if the group were removed now. */
 export const Debt = bean('Debt', {
   /** A plural, such as `dead letters`. */

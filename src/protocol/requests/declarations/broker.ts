@@ -231,8 +231,9 @@ export const brokerRequests = {
     fields: { key: text },
     body: SettingsBody
   }),
-  /** Counts what the broker group owes. */
+  /** Counts what the broker group owes, except for the comma-separated kinds in `discard`. */
   GET_DRAIN_STATUS: define(710_160, ['leader', 'reads', 'errorCode', 'repeatable', 'searches'], {
+    fields: { discard: optText },
     responseBody: bodies.DrainStatus,
     permission: clusterGet
   }),
@@ -241,7 +242,7 @@ export const brokerRequests = {
    * enters its next state if its debts allow that.
    */
   DRAIN_BROKER_GROUP: define(710_161, [...write, 'repeatable'], {
-    fields: { version: long, advances: flag },
+    fields: { version: long, advances: flag, discard: optText },
     responseBody: bodies.DrainStatus,
     permission: { ...operators, audit: 'once' }
   }),

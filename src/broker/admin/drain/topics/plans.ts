@@ -80,11 +80,11 @@ async function planOf(
     groups.some(group => isOrderly(broker, topic, group))
   // Such topics stay together, because an atomic step needs both of its topics in one group.
   const plan: Plan = { topic, groups, isOrdered, to: drain.targets[0]!, obstacle: null }
-  if (isOrdered && isUnread(broker, plan))
+  if (isOrdered && isUnread(broker, drain, plan))
     return {
       ...plan,
       obstacle:
-        'it has no consumer group, and copies would follow newer messages: consume it, delete it, or give up its messages with updateSubGroup and skipAccumulatedMessage'
+        'it has no consumer group, and copies would follow newer messages: consume it, delete it, or use --discard ordered, which still waits for MQTT and JMS subscribers'
     }
   if (isStatic) return null
   const route = await drain.route(name)
@@ -140,9 +140,9 @@ async function neighbourOf(
 }
 
 /** Returns whether a topic has messages for a future consumer group, which need their order. */
-export function isUnread(broker: AdminContext, { topic, groups }: Plan): boolean {
+export function isUnread(broker: AdminContext, drain: Drain, { topic, groups }: Plan): boolean {
   const { topicName, attributes } = topic
-  if (groups.length > 0 || isCompacted(attributes)) return false
+  if (groups.length > 0 || isCompacted(attributes) || drain.discards('ordered')) return false
   return (
     storedCount(broker, topicName) > 0 && broker.consumers.groupsOfTopic(topicName).length === 0
   )

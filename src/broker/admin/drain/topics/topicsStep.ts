@@ -184,7 +184,7 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
       for (;;) {
         hold.isSealed = true
         await term.barrier()
-        consumed = await this.#consumed(plans)
+        consumed = await this.#consumed(drain, plans)
         // A handler that sends to a held topic cannot finish before that one has moved.
         if (consumed.length === plans.length || clock.monotonicMs() >= untilMs) break
         hold.isSealed = false
@@ -221,7 +221,7 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
   }
 
   /** Resolves to the plans without a backlog, whose topics have not changed. */
-  async #consumed(plans: readonly Plan[]): Promise<Plan[]> {
+  async #consumed(drain: Drain, plans: readonly Plan[]): Promise<Plan[]> {
     const broker = this.#broker
     const readers = readersOf(
       broker,
@@ -230,7 +230,7 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
     const consumed: Plan[] = []
     for (const plan of plans) {
       const now = { ...plan, groups: [...readers.get(plan.topic.topicName)!] }
-      if (!isUnread(broker, now) && (await backlogsOf(broker, now)).length === 0)
+      if (!isUnread(broker, drain, now) && (await backlogsOf(broker, now)).length === 0)
         consumed.push(plan)
     }
     const ready = consumed.filter(({ topic }) => broker.topics.find(topic.topicName) === topic)
