@@ -6,6 +6,7 @@ import { Admin, connect, Producer } from '../../src/client/index.ts'
 import { publishGroups } from '../../src/client/parts.ts'
 import {
   PullSysFlag,
+  parseOffsetMessageId,
   propertiesText,
   RequestCode,
   ResponseCode,
@@ -261,3 +262,26 @@ for (const discards of [false, true])
       await c.run(`${DRAIN} a${discards ? ' --discard keys' : ''}`)
     })
   )
+
+t.test(
+  'an empty group confirms a retry only when another group knows of its new debt',
+  withGroups({}, async (t, c) => {
+    const { admin, send, commit } = clientsOf(c)
+    const [a] = [await c.start('a'), await c.start('b')]
+    await c.run(TOPIC)
+    const offset = parseOffsetMessageId((await send(a)).fields['msgId']!)!.physicalOffset
+    await commit(a, 'G', 1)
+    await c.run(`${DRAIN} a`)
+    await c.kill('b')
+    const fields = { offset, group: 'G', delayLevel: 18 }
+    const sendBack = () => admin.invoke(a.address, RequestCode.CONSUMER_SEND_MSG_BACK, fields)
+    await t.rejects(sendBack())
+    await c.kill('a')
+    await c.start('a')
+    await t.rejects(sendBack())
+    await t.rejects(send(a, {}, '%RETRY%G'))
+    await c.start('b')
+    await c.pause(15_000)
+    await t.resolves(sendBack())
+  })
+)

@@ -11,13 +11,14 @@ import {
   response,
   responseTo
 } from '../../../protocol/index.ts'
+import { NUMBER_VALUES, ValueMap } from '../../../store/index.ts'
 import { advanceGroup } from '../../cluster/registration/clusterGroups.ts'
 import { ownRecord } from '../../cluster/registration/storedGroups.ts'
 import type { DrainStep } from '../../core/drain.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { Handler, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import type { SendValidator } from '../../produce/validation/index.ts'
+import { FENCED, type SendValidator } from '../../produce/validation/index.ts'
 import type { AdminContext } from '../context.ts'
 import { clusterStep, metadataStep } from './clusterStep.ts'
 import { BROADCAST, COPIED, FILTERED, QueuedStep } from './queuedStep.ts'
@@ -29,6 +30,9 @@ import { TOPICS } from './topics/topicsStep.ts'
 const RECOUNT_MS = 5_000
 /** Maximum number of subjects that a status names for one kind of debt, and for the history. */
 const SUBJECTS_MAX = 20
+
+/** The version of a record that revokes `empty`, until another group has it. */
+const UNPUBLISHED = new ValueMap('drainUnpublished', NUMBER_VALUES)
 
 interface Count {
   readonly debts: Debt[]
@@ -73,6 +77,7 @@ export class DrainService implements Feature<AdminContext> {
     term.periodic(RECOUNT_MS, async () => {
       this.#applyFence(term)
       await this.#recount(term).catch(() => {})
+      if (this.#isUnpublished) await this.#publish(new Round(this.#broker, term)).catch(() => {})
     })
   }
 
@@ -107,7 +112,9 @@ export class DrainService implements Feature<AdminContext> {
       const reply = await handler.handle(request, caller, broker)
       // The next leader counts too, and must not repeat the request.
       await this.#recount(term).catch(() => {})
-      return reply
+      // The group may be removed with the retry, so its consumer has to keep the message.
+      const isAtRisk = request.code === RequestCode.CONSUMER_SEND_MSG_BACK && this.#isUnpublished
+      return isAtRisk ? response(FENCED.code, FENCED.remark) : reply
     }
     return {
       ...handler,
@@ -118,6 +125,12 @@ export class DrainService implements Feature<AdminContext> {
     }
   }
 
+  /** Whether the other groups may take this one for empty, although it has debts again. */
+  get #isUnpublished(): boolean {
+    const { state, version } = ownRecord(this.#broker)
+    return state === 'fenced' && UNPUBLISHED.get(this.#broker.store.tables, '') === version
+  }
+
   #steps(): DrainStep[] {
     return [this.#readers, ...this.#ofFeatures(), this.#queued, metadataStep]
   }
@@ -126,7 +139,7 @@ export class DrainService implements Feature<AdminContext> {
   #applyFence(term: LeaderTerm): void {
     const { state } = ownRecord(this.#broker)
     this.#validator.isFenced = isFenced(state)
-    this.#validator.isEmpty = state === 'empty'
+    this.#validator.isEmpty = state === 'empty' || this.#isUnpublished
     if (!this.#validator.isFenced || this.#watched === term || !term.isActive) return
     this.#watched = term
     term.onApplied(({ arrivals, tables }) => {
@@ -204,6 +217,7 @@ export class DrainService implements Feature<AdminContext> {
       if (count.debts.length === 0) return
       const { kind, subject } = count.debts[0]!
       broker.logger.warn('LMQ3660: The drain is no longer finished', { kind, subject })
+      await term.execute(UNPUBLISHED.put('', round.version + 1))
       await advanceGroup(term, round.version, 'fenced')
       await this.#publish(round).catch(() => {})
     })
@@ -212,10 +226,13 @@ export class DrainService implements Feature<AdminContext> {
   /** Resolves when another group has the record: it is needed after this one has stopped. */
   async #publish(round: Round): Promise<void> {
     const { brokerName } = this.#broker.config.settings
-    const fields = { brokerName, record: groupRecordText(ownRecord(this.#broker)) }
+    const record = ownRecord(this.#broker)
+    const fields = { brokerName, record: groupRecordText(record) }
     const send = (name: string) =>
       round.request(name, requestOf(RequestCode.UPDATE_BROKER_GROUP, fields))
     await Promise.any(round.targets.map(send))
+    if (UNPUBLISHED.get(this.#broker.store.tables, '') === record.version)
+      await round.term.execute(UNPUBLISHED.put('', null))
   }
 
   async #count(
