@@ -317,3 +317,26 @@ t.test(
     t.strictSame(await bodiesAt(b), ['1'])
   })
 )
+
+t.test(
+  'an endless chain of steps continues at another group, each step once',
+  withGroups({}, async (t, c) => {
+    await c.start('a')
+    for (const topic of ['Ping', 'Pong']) await c.run(`updateTopic -c C -r 1 -w 1 -t ${topic}`)
+    await c.start('b')
+    const mq = await clientsOf(c).client()
+    const steps: number[] = []
+    for (const [group, topic] of Object.entries({ Ping: 'Pong', Pong: 'Ping' }))
+      await mq.consume(group, { group }, async (value, job) => {
+        await c.pause(100)
+        steps.push(Number(value))
+        await job.complete({ send: [{ topic, value: Number(value) + 1 }] })
+      })
+    await mq.send('Ping', 0)
+    await c.run(`${DRAIN} a`)
+    await c.kill('a')
+    const { length } = steps
+    await c.until(() => steps.length > length + 3)
+    t.strictSame(steps, [...steps.keys()])
+  })
+)

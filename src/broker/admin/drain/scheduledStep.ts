@@ -8,7 +8,7 @@ import {
   type StoredMessage
 } from '../../../protocol/index.ts'
 import { dropIfHidden, subjectIn, type TimerRef } from '../../../store/index.ts'
-import { batchesOf, type Drain, type DrainStep } from '../../core/drain.ts'
+import { batchesOf, DEFERRED_UNTIL, type Drain, type DrainStep } from '../../core/drain.ts'
 import { isReplacedRetry, relocatedMarker, unreadableError } from '../../produce/jobs/markers.ts'
 import { readPending, relocatedTimerMessage } from '../../produce/validation/delivery.ts'
 import { DelayLevels, delayedCount } from '../../schedule/delay/index.ts'
@@ -60,7 +60,10 @@ async function moveTimers(
       if (stored === null || dropIfHidden(store, subjectIn(stored)) !== null) continue
       if (isGroupTopic(subjectIn(stored).target) && (await isReplacedRetry(store, stored))) continue
       const message = decodeStoredMessage(stored)
-      message.properties.set(MessageProperty.TIMER_DELIVER_MS, String(timer.dueMs))
+      const isDeferred = message.properties.get(DEFERRED_UNTIL) === String(timer.dueMs)
+      const dueMs = isDeferred ? message.bornTimestamp : timer.dueMs
+      message.properties.delete(DEFERRED_UNTIL)
+      message.properties.set(MessageProperty.TIMER_DELIVER_MS, String(dueMs))
       const marker = await relocatedMarker(broker, relocatedTimerMessage(stored, storeHost))
       if (marker !== null) {
         const [body, properties] = [Buffer.from(marker.body), decodeProperties(marker.properties)]

@@ -5,6 +5,7 @@ import {
   decodeProperties,
   featureProblem,
   hasPriorities,
+  keepsOrder,
   MessageProperty,
   type RequestOf,
   SystemTopic,
@@ -12,6 +13,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { MessageInput, TopicSettings } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
+import { deferredForDrain } from '../../core/drain.ts'
 import type { Caller } from '../../core/handler.ts'
 import type { AccountUsage } from '../../core/quotas/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
@@ -142,7 +144,11 @@ export class NextMessages {
     if (typeof lmqNamesAt !== 'number') return lmqNamesAt
     const bornTimestamp = Math.round(this.#broker.store.storeClock.wallMs())
     const head = { flag, sysFlag: 0, bornTimestamp, reconsumeTimes: 0 }
-    return validator.copiedInput(topic, head, caller.hostBytes, body, lmqNamesAt)
+    const input = validator.copiedInput(topic, head, caller.hostBytes, body, lmqNamesAt)
+    if (!validator.isFenced || input.topic !== topic.topicName) return input
+    const { topics } = this.#broker
+    const mayBeEndless = topics.holds.closesCycle(topics.find(this.#request.header.topic), topic)
+    return mayBeEndless && !keepsOrder(topic) ? deferredForDrain(input) : input
   }
 }
 

@@ -12,6 +12,16 @@ export interface SendHold {
 export class SendHolds extends Map<string, SendHold> {
   /** Topics of the atomic steps that lead to ordered topics. They have to move together. */
   readonly linked = new WeakSet<TopicSettings>()
+  /** The topics from which atomic steps have led to each topic, directly or not. */
+  readonly #origins = new WeakMap<TopicSettings, Set<string>>()
+
+  /** Records an atomic step behind the fence. Returns whether its chain may be endless. */
+  closesCycle(from: TopicSettings | undefined, to: TopicSettings): boolean {
+    if (from === undefined) return false
+    const earlier = [from.topicName, ...(this.#origins.get(from) ?? [])]
+    this.#origins.set(to, new Set([...earlier, ...(this.#origins.get(to) ?? [])]))
+    return earlier.includes(to.topicName)
+  }
 
   /** Records an atomic step, which would fail if its topics were in different groups. */
   recordStep(from: TopicSettings | undefined, to: TopicSettings): void {

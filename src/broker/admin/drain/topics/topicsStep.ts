@@ -99,14 +99,11 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
           group === ''
             ? ['unread lite messages', topicName]
             : ['ordered messages', `${topicName}@${group}`]
-        debts.push({
-          kind,
-          subject,
-          count,
-          action: 'wait',
-          reason:
-            'their keys move after them: let consumers catch up, or use skipAccumulatedMessage'
-        })
+        const remedy = broker.topics.holds.linked.has(plan.topic)
+          ? 'let their chains of atomic steps end'
+          : 'let consumers catch up'
+        const reason = `their keys move after them: ${remedy}, or use skipAccumulatedMessage`
+        debts.push({ kind, subject, count, action: 'wait', reason })
       }
     }
     return debts
