@@ -93,18 +93,20 @@ t.test(
   })
 )
 
-for (const [expressionType, subscription] of [
-  ['TAG', 'mine'],
-  ['SQL92', "TAGS = 'mine'"]
+for (const [expressionType, subscription, isOrdered] of [
+  ['TAG', 'mine', false],
+  ['TAG', 'mine', true],
+  ['SQL92', "TAGS = 'mine'", false]
 ] as const)
   t.test(
-    `a drain awaits only the messages that pass a ${expressionType} filter`,
+    `a drain awaits only the messages that pass a ${expressionType} filter${isOrdered ? ', in order' : ''}`,
     withGroups({ enablePropertyFilter: 'true' }, async (t, c) => {
       const { admin, send, commit } = clientsOf(c)
       const [a] = [await c.start('a'), await c.start('b')]
-      await c.run(TOPIC)
+      await c.run(`${TOPIC} -o ${isOrdered}`)
       for (const TAGS of ['mine', 'other', 'other']) await send(a, { TAGS })
       await commit(a, 'G', 0)
+      if (isOrdered) await c.pause(13_000)
       admin
         .invoke(a.address, RequestCode.PULL_MESSAGE, {
           ...{ consumerGroup: 'G', topic: 'T', queueId: 0, queueOffset: 3, maxMsgNums: 1 },

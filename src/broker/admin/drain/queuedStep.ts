@@ -24,7 +24,14 @@ import { Yielder } from '../../core/largeResponses.ts'
 import type { AdminContext } from '../context.ts'
 import { LightDebts } from './lightDebts.ts'
 import { copyToDestinations, isCreatedOnDemand } from './movedMessages.ts'
-import { exchangeReaders, isBroadcasting, isOfTool, type Readers, readersOf } from './readers.ts'
+import {
+  exchangeReaders,
+  firstUnfiltered,
+  isBroadcasting,
+  isOfTool,
+  type Readers,
+  readersOf
+} from './readers.ts'
 
 /** Offsets up to which queues were copied to other groups, by `topic@queueId`. */
 export const COPIED = new ValueMap('drainCopied', NUMBER_VALUES)
@@ -169,30 +176,11 @@ export class QueuedStep implements DrainStep {
     return next >= from && next < to ? to : next
   }
 
-  /**
-   * Records the last messages of a queue that a waiting consumer does not get. A lite pull consumer
-   * commits only the offsets of messages that it has received, so they would remain its lag.
-   */
+  /** Records the result of `firstUnfiltered`, because the consumer may leave. */
   async #skipFiltered(drain: Drain, queue: QueueRef, group: string): Promise<void> {
-    const { store, holds } = this.#broker
-    const [pull, another] = holds.waitingAt(queue, group)
-    if (pull === undefined || another !== undefined) return
-    const request = {
-      ...queue,
-      group,
-      tagHashes: pull.tagHashes,
-      filter: pull.filter,
-      maxMessages: 1
-    }
-    const from = store.queues.nextOffset({ ...queue, group })
+    const from = this.#broker.store.queues.nextOffset({ ...queue, group })
     const first = this.#nextOffset(queue, group)
-    let offset = first
-    while (offset < store.queues.maxOffset(queue.topic, queue.queueId) && drain.hasTime()) {
-      const reading = store.reader.pull({ ...request, offset })
-      const { chunks, nextBeginOffset } = reading instanceof Promise ? await reading : reading
-      if (chunks.length > 0 || nextBeginOffset <= offset) break
-      offset = nextBeginOffset
-    }
+    const offset = await firstUnfiltered(this.#broker, queue, group, first, () => drain.hasTime())
     if (offset > first)
       await drain.term.execute(FILTERED.put(`${keyOf(queue)}@${group}`, [from, offset]))
   }

@@ -8,6 +8,7 @@ import {
   requestOf,
   TopicReaders
 } from '../../../protocol/index.ts'
+import type { QueueRef } from '../../../store/index.ts'
 import { liteGroupOf } from '../../consume/lite/index.ts'
 import type { Drain, DrainStep } from '../../core/drain.ts'
 import { preSubscriptions } from '../../metadata/groups/index.ts'
@@ -97,6 +98,38 @@ export async function adoptReaders(
     if (groups.mayBeCreated(group)) await groups.ensure(group)
     await groups.preSubscriber.record(term, group, names, true)
   }
+}
+
+/**
+ * Resolves to the offset after the messages from `first` on that a waiting consumer does not get. A
+ * lite pull consumer commits only the offsets of received messages, so they would remain its lag.
+ */
+export async function firstUnfiltered(
+  { store, holds }: AdminContext,
+  queue: QueueRef,
+  group: string,
+  first: number,
+  hasTime = (): boolean => true
+): Promise<number> {
+  const [pull, another] = holds.waitingAt(queue, group)
+  if (pull === undefined || another !== undefined) return first
+  const { tagHashes, filter } = pull
+  const end = store.queues.maxOffset(queue.topic, queue.queueId)
+  let offset = first
+  while (offset < end && hasTime()) {
+    const reading = store.reader.pull({
+      ...queue,
+      group,
+      tagHashes,
+      filter,
+      maxMessages: 1,
+      offset
+    })
+    const { chunks, nextBeginOffset } = reading instanceof Promise ? await reading : reading
+    if (chunks.length > 0 || nextBeginOffset <= offset) break
+    offset = nextBeginOffset
+  }
+  return offset
 }
 
 function storedReaders({ store }: AdminContext): [topic: string, group: string][] {

@@ -12,12 +12,12 @@ import {
 } from '../../../../protocol/index.ts'
 import type { TopicSettings } from '../../../../store/index.ts'
 import { unclaimedLiteMessages } from '../../../consume/lite/index.ts'
-import type { Drain } from '../../../core/drain.ts'
+import { type Drain, storedMessages } from '../../../core/drain.ts'
 import { Yielder } from '../../../core/largeResponses.ts'
 import { retryTopicsOfPop } from '../../../metadata/topics/index.ts'
 import type { AdminContext } from '../../context.ts'
 import { isCreatedOnDemand } from '../movedMessages.ts'
-import { readersOf } from '../readers.ts'
+import { firstUnfiltered, readersOf } from '../readers.ts'
 import { isWritable, routesAt } from './routes.ts'
 
 /** A topic that needs another group. */
@@ -191,7 +191,7 @@ export async function backlogsOf(
     const lag = hasBegun
       ? await mode.lag(name, group, yielder)
       : { messages: storedCount(broker, name), sinceMs: 0 }
-    backlogs.push({ ...lag, group })
+    backlogs.push((hasOffsets && (await filteredBacklog(broker, name, group))) || { ...lag, group })
   }
   if (liteGroups.length > 0)
     backlogs.push({
@@ -200,6 +200,32 @@ export async function backlogsOf(
       messages: await unclaimedLiteMessages(name, liteGroups, yielder, broker)
     })
   return backlogs.filter(({ messages }) => messages > 0)
+}
+
+/** Resolves to the backlog of a group that pulls; null if its filter makes no difference. */
+async function filteredBacklog(
+  broker: AdminContext,
+  topic: string,
+  group: string
+): Promise<Backlog | null> {
+  const { store } = broker
+  const offsets = new Map<number, number>()
+  let isFiltered = false
+  for (const queueId of store.queues.queueIds(topic)) {
+    if (store.tables.pops.inFlight({ topic, queueId, group }) > 0) return null
+    const next = store.queues.nextOffset({ topic, queueId, group })
+    offsets.set(queueId, await firstUnfiltered(broker, { topic, queueId }, group, next))
+    isFiltered ||= offsets.get(queueId) !== next
+  }
+  if (!isFiltered) return null
+  const backlog = { group, messages: 0, sinceMs: store.storeClock.wallMs() }
+  for (const [queueId, offset] of offsets) {
+    const end = store.queues.maxOffset(topic, queueId)
+    const { value: oldest } = await storedMessages(store, { topic, queueId }, offset, end).next()
+    backlog.messages += Math.max(0, store.queues.count(topic, queueId, offset))
+    if (oldest) backlog.sinceMs = Math.min(backlog.sinceMs, oldest.storeTimestamp)
+  }
+  return backlog
 }
 
 function storedCount({ store: { queues } }: AdminContext, topic: string): number {
