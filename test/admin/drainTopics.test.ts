@@ -340,3 +340,25 @@ t.test(
     t.strictSame(steps, [...steps.keys()])
   })
 )
+
+t.test(
+  'a compacted topic moves on only after its values have arrived, and never back',
+  withGroups({}, async (t, c) => {
+    const a = await c.start('a')
+    await c.run('updateTopic -c C -t T -r 2 -w 2 -a +cleanup.policy=COMPACTION')
+    await clientsOf(c).send(a, 'value', { KEYS: 'k' })
+    const b = await c.start('b')
+    let isCutOff = true
+    intercept(a, RequestCode.STORE_MOVED_VALUES, async () => {
+      if (isCutOff) throw new Error('lost')
+    })
+    await c.run(ROUND, 2)
+    t.match(await c.run(`${DRAIN} b`, 1), 'all other groups have outdated values')
+    const last = await c.start('c')
+    t.match(await c.run('drainBrokerGroup --timeout 0 -b b', 2), 'finish its move of T first')
+    t.equal(b.topics.find('T')?.successor, undefined)
+    isCutOff = false
+    for (const name of ['b', 'a']) await c.run(`${DRAIN} ${name}`)
+    t.strictSame(await bodiesAt(last), ['value'])
+  })
+)

@@ -96,6 +96,12 @@ export class DrainService implements Feature<AdminContext> {
         if (this.#isLeaving || ownRecord(broker).state !== 'active')
           return response(ResponseCode.SERVICE_NOT_AVAILABLE, 'it is being drained too')
         const offered = request.decodeBody().groups
+        const leaving = [...offered.keys()].find(topic => broker.topics.isLeaving(topic))
+        if (request.header.handsOver === true && leaving !== undefined)
+          return response(
+            ResponseCode.SYSTEM_ERROR,
+            `it has to finish its move of ${leaving} first`
+          )
         await adoptReaders(broker, offered)
         const readers = [...readersOf(broker, offered.keys())]
         const groups = new Map(readers.map(([topic, names]) => [topic, [...names]]))

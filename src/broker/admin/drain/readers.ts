@@ -68,12 +68,13 @@ export function readersStep(broker: AdminContext): DrainStep {
 export async function exchangeReaders(
   drain: Drain,
   target: string,
-  own: readonly TopicGroups[]
+  own: readonly TopicGroups[],
+  handsOver = false
 ): Promise<TopicGroups[]> {
   const remote: TopicGroups[] = []
   for (let at = 0; at < own.length; at += TOPICS_PER_REQUEST) {
     const groups = new Map(own.slice(at, at + TOPICS_PER_REQUEST))
-    const command = requestOf(RequestCode.EXCHANGE_TOPIC_READERS, {}, { groups })
+    const command = requestOf(RequestCode.EXCHANGE_TOPIC_READERS, { handsOver }, { groups })
     remote.push(...TopicReaders.decode((await drain.request(target, command)).body).groups)
   }
   return remote

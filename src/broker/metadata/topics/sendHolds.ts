@@ -12,6 +12,8 @@ export interface SendHold {
 export class SendHolds extends Map<string, SendHold> {
   /** Topics of the atomic steps that lead to ordered topics. They have to move together. */
   readonly linked = new WeakSet<TopicSettings>()
+  /** Number of times that another group has offered a topic during its own hold. */
+  offers = 0
   /** The topics from which atomic steps have led to each topic, directly or not. */
   readonly #origins = new WeakMap<TopicSettings, Set<string>>()
 

@@ -199,6 +199,11 @@ export class TopicService {
     return topic.successor !== undefined || (this.holds.size > 0 && this.holds.has(topic.topicName))
   }
 
+  /** Returns whether a drain has begun to move the topic, and has not finished. */
+  isLeaving(topic: string): boolean {
+    return this.holds.has(topic) || this.find(topic)?.successor?.isFinished === false
+  }
+
   /** Returns whether a queue accepts no messages, because it is moving to another group. */
   isQueueClosed(topic: string, queueId: number): boolean {
     const settings = this.find(topic)

@@ -256,8 +256,12 @@ export const brokerRequests = {
     fields: { nextAtMs: long },
     permission: servers
   }),
-  /** Adopts the consumer groups of a draining group, and lists those for which it has to wait. */
+  /**
+   * Adopts the consumer groups of a draining group, and lists those for which it has to wait. With
+   * `handsOver`, it fails if this group is moving one of the topics too.
+   */
   EXCHANGE_TOPIC_READERS: define(710_164, [...write, 'repeatable'], {
+    fields: { handsOver: flag },
     body: bodies.TopicReaders,
     responseBody: bodies.TopicReaders,
     permission: servers

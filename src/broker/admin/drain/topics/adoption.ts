@@ -56,6 +56,7 @@ async function adopt(
   const present = topics.find(name)
   const problem = present === undefined ? null : adoptionProblem(broker, present, offered)
   if (problem !== null) return response(ResponseCode.SYSTEM_ERROR, `${name} ${problem}`)
+  if (opens === undefined) topics.holds.offers += 1
   const wasOpen = present !== undefined && (present.perm & TopicPerm.write) !== 0
   const isPrepared =
     present?.writeQueueNums === offered.writeQueueNums && present.successor === undefined
@@ -96,8 +97,7 @@ function adoptionProblem(
   offered: TopicSettings
 ): string | null {
   const { topicName, successor, attributes } = present
-  if (topics.holds.has(topicName) || successor?.isFinished === false)
-    return 'is leaving that group too'
+  if (topics.isLeaving(topicName)) return 'is leaving that group too'
   if (topicKindOf(present) !== topicKindOf(offered)) return 'is of another kind there'
   // Keys that were deleted since would return.
   return successor !== undefined && isCompacted(attributes)

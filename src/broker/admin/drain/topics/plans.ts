@@ -97,7 +97,15 @@ async function planOf(
     .sort((a, b) => compareText(a.brokerName, b.brokerName))
   const isReadOnly = (topic.perm & TopicPerm.write) === 0 || topic.writeQueueNums === 0
   if (!isOrdered) return (isReadOnly ? route.queueDatas : listed).some(isTarget) ? null : plan
-  if (listed.every(({ brokerName }) => brokerName === self)) return plan
+  if (listed.every(({ brokerName }) => brokerName === self)) {
+    // A group that a compacted topic has left keeps its outdated values, without any permission.
+    const former = isCompacted(topic.attributes)
+      ? route.queueDatas.filter(each => each.perm === 0)
+      : []
+    const to = drain.targets.find(target => !former.some(each => each.brokerName === target))
+    const obstacle = 'all other groups have outdated values from their own drains: add a group'
+    return to === undefined ? { ...plan, obstacle } : { ...plan, to }
+  }
   if (listed.some(({ brokerName }) => brokerName === self))
     return { ...plan, ...(await neighbourOf(broker, drain, topic, route, listed)) }
   if (!hasValues && !route.orderTopicConf?.split(';').some(part => part.startsWith(`${self}:`)))

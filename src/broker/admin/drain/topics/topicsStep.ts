@@ -20,7 +20,7 @@ import { unreadableError } from '../../../produce/jobs/markers.ts'
 import type { AdminContext } from '../../context.ts'
 import { topicConfigOf } from '../../requests/topicSettings.ts'
 import { encodeMoved } from '../movedMessages.ts'
-import { readersOf } from '../readers.ts'
+import { exchangeReaders, readersOf } from '../readers.ts'
 import { Round } from '../round.ts'
 import { backlogsOf, isUnread, type Plan, plansOf } from './plans.ts'
 import { awaitRoutes, isWritable, replaceInOrderConf, routesAt } from './routes.ts'
@@ -112,6 +112,13 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
   async move(drain: Drain): Promise<void> {
     const plans = await plansOf(this.#broker, drain)
     if (plans.some(({ obstacle }) => obstacle !== null)) return
+    const ordered = plans.filter(({ isOrdered }) => isOrdered)
+    // A move to this group could not finish after its topic has left. The others report the moves
+    // that have begun, and later ones change the count, so that no hold waits for a third group.
+    const { holds } = this.#broker.topics
+    const { offers } = holds
+    const names = ordered.map(({ topic }): [string, string[]] => [topic.topicName, []])
+    for (const target of drain.targets) await exchangeReaders(drain, target, names, true)
     let created = 0
     // Consumers find the queues of an ordered topic there before producers do.
     await forEachConcurrently(plans, async plan => {
@@ -119,8 +126,8 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
       if (!plan.isOrdered) created += 1
     })
     if (created > 0) await drain.term.execute(drain.moved(TOPICS, created))
-    const ordered = plans.filter(({ isOrdered }) => isOrdered)
-    if (ordered.length > 0 && (await this.#mayHold(ordered)) && drain.hasTime())
+    const mayHold = ordered.length > 0 && (await this.#mayHold(ordered))
+    if (mayHold && holds.offers === offers && drain.hasTime())
       await this.#handOver(drain, ordered).finally(() => this.lead(drain.term))
     await this.#finishAll(drain)
   }
@@ -169,7 +176,8 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
     const names = plans.map(({ topic }) => topic.topicName)
     const holdMs = backoffMs(this.#failedHolds++, HOLD_MS, HOLD_MS_MAX)
     const untilMs = clock.monotonicMs() + holdMs
-    this.#nextHoldMs = untilMs + 2 * holdMs
+    // Two groups whose holds have collided must not try again at the same time.
+    this.#nextHoldMs = untilMs + holdMs + broker.platform.random.below(holdMs)
     await topics.holds.during(names, async hold => {
       const positions = new Map<Plan, number>()
       // At least one of two groups that hand a topic to each other sees the other's hold.
