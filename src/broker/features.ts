@@ -5,6 +5,7 @@ import {
   adoption,
   DrainService,
   movedMessages,
+  movedOwners,
   scheduledStep,
   TopicsStep
 } from './admin/drain/index.ts'
@@ -170,6 +171,7 @@ export function createFeatures(
     movedMessages(broker),
     new TopicsStep(broker),
     adoption(broker),
+    movedOwners(broker),
     drains,
     new ConditionLog(broker),
     brokerMetrics(broker),

@@ -261,3 +261,17 @@ t.test(
     await t.resolves(c.run('removeBrokerGroup -b b'))
   })
 )
+
+t.test(
+  'owners move with their topics and groups, and the audit trail is named',
+  withGroups(SECURED, async (t, c) => {
+    const b = await c.start('b')
+    for (const line of ['updateTopic -t T', 'updateSubGroup -g G', 'createUser -u shop -p secret'])
+      await c.run(`${line} -c C`)
+    b.quotas.storage!.topics.claim('T', 'shop')
+    b.quotas.storage!.groups.claim('G', 'shop')
+    const { topics, groups } = (await c.start('a')).quotas.storage!
+    t.match(await c.run(DRAIN), 'Its audit trail ends too')
+    t.strictSame([topics.of('T'), groups.of('G')], ['shop', 'shop'])
+  })
+)

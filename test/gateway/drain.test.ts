@@ -147,7 +147,9 @@ t.test('JMS subscriptions and temporary queues outlive their broker group', asyn
   const news = connection.open_sender('News')
   await jms.send(news, { body: 'before' })
 
-  t.match(await fence(), /JMS messages.*the subscription reader\|all/)
+  const owes = await fence()
+  t.match(owes, /JMS messages.*the subscription reader\|all/)
+  t.match(owes, 'Not counted: JMS subscribers')
   t.equal(await jms.send(news, { body: 'during' }), 'accepted')
   const got = new Set<unknown>()
   for (const receiver of [replies, await subscribe(port)])

@@ -4,6 +4,7 @@ import {
   type Debt,
   DISCARDABLE,
   type DrainStatus,
+  GatewayTopic,
   isFenced,
   RequestCode,
   ResponseCode
@@ -15,6 +16,7 @@ import { brokersNamed } from '../cluster/brokerNames.ts'
 import { callLeader } from '../cluster/leaders.ts'
 import { table, textOf } from '../text/format.ts'
 import { type ToolStep, totalsOf } from './debts.ts'
+import { findHome } from './gatewayState.ts'
 import { TOOL_STEPS } from './steps.ts'
 
 /** Clients poll their routes every 30 s, and RocketMQ's Go client repeats no rejected send. */
@@ -52,7 +54,12 @@ export const drainBrokerGroup = command({
     const status = await statusOf(context, brokerName, discard)
     const drain = new GroupDrain(context, brokerName, status, discard)
     await drain.begin()
+    const hasJms = (await findHome(context, GatewayTopic.JMS, brokerName)) !== null
     if (!dryRun) await drain.run((timeout ?? Number.POSITIVE_INFINITY) * 1_000, routeWait * 1_000)
+    if (hasJms)
+      context.warn(
+        `Not counted: JMS subscribers that are neither durable nor shared, and temporary queues, lose their backlog when ${brokerName} stops`
+      )
     const report = drain.report()
     yield report
     const reasons = [...drain.obstacles.map(debtText), ...(dryRun ? report.problems : [])]
@@ -60,13 +67,18 @@ export const drainBrokerGroup = command({
       throw new CommandError(`${brokerName} cannot be drained now: ${reasons.join('; ')}`)
     if (!dryRun && !report.isFinished) context.status = UNFINISHED
   },
-  text({ brokerName, debts, problems, balance, history, isTiered, isFinished }, { dryRun }) {
+  text(report, { dryRun }) {
+    const { brokerName, debts, problems, balance, history, isTiered, isFinished } = report
     const topics = history.map(({ topic, messages }) => `${topic || 'other topics'} (${messages})`)
     const lines = [
       ...problems.map(problem => `PROBLEM: ${problem}`),
       `History that ends with ${brokerName}, and can then not be replayed or queried: ${topics.join(', ') || 'none'}`,
       ...(isTiered ? ['This includes its tiered storage, which no other group reads.'] : [])
     ]
+    if (report.hasAuditEvents)
+      lines.push(
+        "Its audit trail ends too: keep its members' audit files, or the output of auditTrail."
+      )
     if (isFinished)
       lines.push(`${brokerName} owes nothing. Stop it, and run removeBrokerGroup -b ${brokerName}`)
     else if (dryRun) lines.push('Nothing was changed.')
@@ -218,7 +230,7 @@ class GroupDrain {
   }
 
   report() {
-    const { state, debts, problems, moved, history, isTiered } = this.#status
+    const { state, debts, problems, moved, history, isTiered, hasAuditEvents } = this.#status
     const left = totalsOf(debts)
     for (const kind of this.#movedHere)
       moved.set(kind, Math.max(0, this.#atStart.get(kind)! - (left.get(kind) ?? 0)))
@@ -236,7 +248,8 @@ class GroupDrain {
         left: left.get(kind) ?? 0
       })),
       history: [...history].map(([topic, messages]) => ({ topic, messages })),
-      isTiered
+      isTiered,
+      hasAuditEvents
     }
   }
 }

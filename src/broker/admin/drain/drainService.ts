@@ -1,3 +1,4 @@
+import { AUDIT_STREAMS } from '../../../access/index.ts'
 import { Mutex, pushTo, reasonOf } from '../../../platform/index.ts'
 import {
   type Debt,
@@ -19,6 +20,7 @@ import type { Feature } from '../../core/feature.ts'
 import type { Handler, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { FENCED, type SendValidator } from '../../produce/validation/index.ts'
+import { headOf } from '../../security/audit/auditLog.ts'
 import type { AdminContext } from '../context.ts'
 import { clusterStep, metadataStep } from './clusterStep.ts'
 import { BROADCAST, COPIED, FILTERED, QueuedStep } from './queuedStep.ts'
@@ -274,7 +276,8 @@ export class DrainService implements Feature<AdminContext> {
       problems: [...new Set(problems)],
       moved: new Map(MOVED.entries(tables)),
       history: new Map(history.filter(([, count]) => count > 0)),
-      isTiered: tables.tiered.isOn
+      isTiered: tables.tiered.isOn,
+      hasAuditEvents: AUDIT_STREAMS.some(stream => headOf(tables, stream) > 0)
     }
   }
 }

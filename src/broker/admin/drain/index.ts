@@ -1,5 +1,6 @@
 export { DrainService } from './drainService.ts'
 export { movedMessages } from './movedMessages.ts'
+export { movedOwners } from './owners.ts'
 export { scheduledStep } from './scheduledStep.ts'
 export { adoption } from './topics/adoption.ts'
 export { TopicsStep } from './topics/topicsStep.ts'

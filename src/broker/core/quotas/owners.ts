@@ -49,6 +49,11 @@ export class Owners {
     })
   }
 
+  /** The accounts by name. */
+  get all(): ReadonlyMap<string, string> {
+    return this.#owners
+  }
+
   of(name: string): string | undefined {
     return this.#owners.get(name)
   }

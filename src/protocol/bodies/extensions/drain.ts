@@ -42,13 +42,21 @@ export const DrainStatus = bean('DrainStatus', {
   /** Numbers of the messages that end with the group, by topic; '' for all smaller topics. */
   history: mapOf(integer()),
   /** Whether the history extends into tiered storage. */
-  isTiered: boolean()
+  isTiered: boolean(),
+  /** Whether the group has an audit trail, which ends with it too. */
+  hasAuditEvents: boolean()
 })
 export type DrainStatus = Of<typeof DrainStatus>
 
 /** Consumer groups by topic. */
 export const TopicReaders = bean('TopicReaders', { groups: mapOf(list(text())) })
 export type TopicReaders = Of<typeof TopicReaders>
+
+/** The accounts against whose quotas topics or consumer groups count, by their names. */
+export const OwnedNames = bean('OwnedNames', {
+  kind: enumeration(['topics', 'groups'], 'topics'),
+  owners: mapOf(text())
+})
 
 /** A topic of a draining group, with the consumer groups that read it. */
 export const TopicOffer = bean('TopicOffer', { config: TopicConfig, groups: list(text()) })

@@ -266,6 +266,11 @@ export const brokerRequests = {
     responseBody: bodies.TopicReaders,
     permission: servers
   }),
+  /** Gives the topics or groups without an owner the accounts that own them at a draining group. */
+  ADOPT_OWNERS: define(710_165, [...write, 'repeatable'], {
+    body: bodies.OwnedNames,
+    permission: servers
+  }),
   /** Reports a complete backup, by the `storeTime` of RAFT_MAKE_BACKUP. */
   RAFT_BACKUP_DONE: define(710_008, [...write, 'repeatable'], {
     fields: { storeTime: decimal },
