@@ -13,6 +13,7 @@ import {
   SystemTopic
 } from '../../src/protocol/index.ts'
 import { type SimulatedGroups, withGroups } from '../broker/cluster/exchange/simulatedGroups.ts'
+import { MemoryBucket, SMALL_TIERED_STORE } from '../tiered/memoryBucket.ts'
 
 const DRAIN = 'drainBrokerGroup --routeWait 0 --timeout 10 -b'
 const TOPIC = 'updateTopic -c C -r 1 -w 1 -t T'
@@ -285,5 +286,35 @@ t.test(
     await c.start('b')
     await c.pause(15_000)
     await t.resolves(sendBack())
+  })
+)
+
+t.test(
+  'messages in tiered storage move once, when the bucket is back and the target has space',
+  withGroups({}, async (t, c) => {
+    const { send } = clientsOf(c)
+    const bucket = new MemoryBucket()
+    const options = { openTieredStore: bucket.history(), fileReservedMs: 1_000 }
+    const a = await c.start('a', SMALL_TIERED_STORE as Record<string, string>, '', options)
+    const b = await c.start('b')
+    await c.run(TOPIC)
+    await send(a, { TIMER_DELAY_SEC: '9999', UNIQ_KEY: 'A' })
+    for (let n = 0; n < 5; n++) await send(a, { long: 'x'.repeat(20_000) })
+    await c.until(async () => {
+      await c.pause(1_000)
+      await a.store.cleanExpired()
+      return a.store.runtime().logStartPosition > 0
+    })
+    const copies = () => [b.store.queues.maxOffset('T', 0), b.store.tables.timers.count]
+    bucket.isAway = true
+    const rounds = 'drainBrokerGroup --routeWait 0 --timeout 2 -b a'
+    t.match(await c.run(rounds, 2), /unconsumed messages +T +5 +move.*PROBLEM/s)
+    bucket.isAway = false
+    const { disk } = c.machine('b')
+    disk.capacityBytes = disk.usedBytes() + 50_000
+    t.match(await c.run(rounds, 2), /unconsumed messages +T +\d+ +move.*PROBLEM/s)
+    disk.capacityBytes = Number.MAX_SAFE_INTEGER
+    t.match(await c.run('drainBrokerGroup --timeout 30 -b a'), 'includes its tiered storage')
+    t.strictSame(copies(), [5, 1])
   })
 )

@@ -2,14 +2,18 @@
 /** Gateways keep running while the broker groups with their state and messages are removed. */
 import t, { type Test } from 'tap'
 import { runMqadmin } from '../../src/admin/index.ts'
+import { connect } from '../../src/client/index.ts'
 import { GatewayHome, GroupValues } from '../../src/client/parts.ts'
 import { GatewayStorages, NO_HOST } from '../../src/gateway/index.ts'
+import { TLS_DEFAULTS } from '../../src/platform/index.ts'
 import { GatewayTopic, retainedSpace, SESSIONS_SPACE } from '../../src/protocol/index.ts'
 import * as jms from '../amqp/amqpClient.ts'
 import { eventually, platform } from '../broker/helpers.ts'
 import { backendOf, Collector, producerOf, startCluster } from '../client/cluster.ts'
-import { gatewayAccount } from '../helpers/checklist.ts'
+import { openConsole } from '../dashboard/console.ts'
+import { clientOptions, followsChecklist, gatewayAccount, TEAM } from '../helpers/checklist.ts'
 import { MqttClient, startGateway } from '../mqtt/mqttClient.ts'
+import { startProxy } from '../proxy/rpcClient.ts'
 
 async function twoGroups(t: Test, options = '') {
   const a = await startCluster(t, 1, { brokerName: 'a' })
@@ -239,4 +243,34 @@ t.test('an ordered topic that only a session reads moves, and its backlog is awa
   t.equal(b.leader().store.queues.maxOffset('Plant', 0), 0, 'no copy follows newer messages')
   await sender.publish('Plant/owed', 'new')
   t.equal((await returned.message()).text, 'new')
+})
+
+t.test("a running proxy and console serve a team's large messages after the removal", async t => {
+  const { a, b, remove } = await twoGroups(t)
+  await a.topic('Plant', 1)
+  const team = followsChecklist ? { accessKey: TEAM.username, secretKey: TEAM.password } : {}
+  const producer = await connect(a.nameServer, { ...clientOptions, ...team, sendTimeoutMs: 60_000 })
+  const large = platform.random.bytes(3_100_000).toString('base64')
+  const queue = { topic: 'Plant', brokerName: 'a', queueId: 0 }
+  await producer.send('Plant', large, { queue })
+  await producer.send('Plant', large, { queue, delayMs: 86_400_000 })
+  await producer.close()
+  const proxy = await startProxy(t, a.nameServer)
+  const tls = { ...TLS_DEFAULTS, connects: followsChecklist }
+  const pages = await openConsole(t, a.nameServer, { client: gatewayAccount, tls })
+  const mq = await connect(`127.0.0.1:${proxy.remotingPort}`, { ...clientOptions, onError() {} })
+  t.teardown(() => mq.close())
+  await mq.send('Plant', 'before', { queue })
+  await pages.json('/topics/Plant')
+  await remove()
+
+  t.equal(b.leader().store.tables.timers.count, 1)
+  await eventually(() => mq.send('Plant', 'after').catch(() => null))
+  await b.admin.topics.putGroup(b.leader().address, { groupName: 'G' })
+  await b.admin.offsets.set(b.leader().address, 'G', { ...queue, brokerName: 'b' }, 0)
+  const got = new Set<unknown>()
+  await mq.consume('Plant', { group: 'G' }, value => void got.add(value))
+  await eventually(async () => [large, 'before', 'after'].every(value => got.has(value)))
+  for (const path of ['/', '/topics/Plant', '/groups/G'])
+    await eventually(async () => (await pages.fetch(path)).status === 200)
 })

@@ -1,7 +1,12 @@
 /** Groups of one broker each on the simulated platform, which a test starts and stops by name. */
 import type { Test } from 'tap'
 import { runMqadmin } from '../../../../src/admin/index.ts'
-import { type Broker, LiveConfig, openBroker } from '../../../../src/broker/index.ts'
+import {
+  type Broker,
+  type BrokerOptions,
+  LiveConfig,
+  openBroker
+} from '../../../../src/broker/index.ts'
 import { SeededRandom } from '../../../helpers/seededRandom.ts'
 import { describe, SimCluster } from '../../../programs/sim/cluster.ts'
 import type { Machine, SimProcess } from '../../../programs/sim/machine.ts'
@@ -34,7 +39,8 @@ export class SimulatedGroups {
   async start(
     brokerName: string,
     more: Record<string, string> = {},
-    aclText = ''
+    aclText = '',
+    options: BrokerOptions = {}
   ): Promise<Broker> {
     const { cluster } = this
     const machine = this.machine(brokerName)
@@ -56,6 +62,7 @@ export class SimulatedGroups {
     })
     const config = new LiveConfig(entries, {}, platform)
     const broker = await openBroker(config, platform, cluster.loggerOf(process), {
+      ...options,
       adapters: { openState: directory => machine.state.open(directory) }
     })
     await broker.start()
