@@ -296,7 +296,8 @@ t.test(
     const bucket = new MemoryBucket()
     const options = { openTieredStore: bucket.history(), fileReservedMs: 1_000 }
     const a = await c.start('a', SMALL_TIERED_STORE as Record<string, string>, '', options)
-    const b = await c.start('b')
+    // The batch is larger than its entries.
+    const b = await c.start('b', { mappedFileSizeCommitLog: '65536' })
     await c.run(TOPIC)
     await send(a, { TIMER_DELAY_SEC: '9999', UNIQ_KEY: 'A' })
     for (let n = 0; n < 5; n++) await send(a, { long: 'x'.repeat(20_000) })
@@ -311,9 +312,11 @@ t.test(
     t.match(await c.run(rounds, 2), /unconsumed messages +T +5 +move.*PROBLEM/s)
     bucket.isAway = false
     const { disk } = c.machine('b')
-    disk.capacityBytes = disk.usedBytes() + 50_000
-    t.match(await c.run(rounds, 2), /unconsumed messages +T +\d+ +move.*PROBLEM/s)
-    disk.capacityBytes = Number.MAX_SAFE_INTEGER
+    const { shownBytes } = disk
+    disk.shownBytes = disk.usedBytes()
+    await c.pause(2_000)
+    t.match(await c.run(rounds, 2), /unconsumed messages +T +5 +move.*PROBLEM.*diskFull/s)
+    disk.shownBytes = shownBytes
     t.match(await c.run('drainBrokerGroup --timeout 30 -b a'), 'includes its tiered storage')
     t.strictSame(copies(), [5, 1])
   })

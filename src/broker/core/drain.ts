@@ -64,7 +64,7 @@ export interface Drain {
   request(brokerName: string, command: RemotingCommand): Promise<RemotingCommand>
   /**
    * Appends messages at another group, in order and to the queues that they name. They are one
-   * batch and one entry, and those that were in the last batch of that kind are skipped.
+   * batch, and those that were in the last batch of that kind are skipped.
    */
   copy(brokerName: string, messages: readonly StoredMessage[], kind: string): Promise<void>
 }
@@ -74,7 +74,7 @@ export interface Destination {
   readonly queueId: number
 }
 
-/** Groups messages into batches that fit into one request and one entry. */
+/** Groups messages into batches that fit into one request. */
 export async function* batchesOf(
   messages: AsyncIterable<StoredMessage> | Iterable<StoredMessage>
 ): AsyncGenerator<StoredMessage[], undefined> {

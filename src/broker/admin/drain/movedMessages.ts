@@ -145,7 +145,8 @@ async function storeMoved(
     return response(ResponseCode.SERVICE_NOT_AVAILABLE, 'it is being drained too')
   const key = `${kind}@${source}`
   const known = new Set(LAST_BATCHES.get(store.tables, key))
-  const inputs: MessageInput[] = []
+  // A marker has the id of its message, and must share its entry.
+  const inputs = new Map<string, MessageInput[]>()
   let at = 0
   for (const message of messages) {
     const { topic, queueId, properties, totalSize } = message
@@ -158,20 +159,42 @@ async function storeMoved(
         : copyForTopic(stored, topic, topics.presentQueue(topic, queueId), storeHost)
     if (topics.isQueueClosed(topic, input.queueId))
       return response(ResponseCode.SERVICE_NOT_AVAILABLE, `a queue of ${topic} has moved`)
-    inputs.push({ ...input, original: undefined })
+    pushTo(inputs, idOf(message), { ...input, original: undefined })
   }
-  if (inputs.length === 0) return response(ResponseCode.SUCCESS)
+  if (inputs.size === 0) return response(ResponseCode.SUCCESS)
   const sourceOf = (each: string) => each.slice(each.indexOf('@') + 1)
-  const commands = [...LAST_BATCHES.keys(store.tables)]
+  const outdated = [...LAST_BATCHES.keys(store.tables)]
     .filter(each => STORED_GROUPS.get(store.tables, sourceOf(each))?.state === 'removed')
     .map(each => LAST_BATCHES.put(each, null))
-  commands.push(LAST_BATCHES.put(key, messages.map(idOf)))
-  const last = idOf(messages.findLast(each => !known.has(idOf(each)))!)
-  const isSet = () => LAST_BATCHES.get(store.tables, key)?.includes(last) === true
-  const outcome = await storeOnce(broker, term, inputs, { commands, isSet })
-  if (outcome === true) return response(ResponseCode.SUCCESS)
-  term.throwIfEnded()
-  return response(ResponseCode.SERVICE_NOT_AVAILABLE, `its log rejects them: ${outcome || 'busy'}`)
+  const done = messages.map(idOf).filter(id => known.has(id))
+  return await storeInEntries(term, [...inputs.keys()], async ids => {
+    const commands = [...outdated, LAST_BATCHES.put(key, [...done, ...ids])]
+    const isSet = () => LAST_BATCHES.get(store.tables, key)?.includes(ids[0]!) === true
+    const part = ids.flatMap(id => inputs.get(id)!)
+    const outcome = await storeOnce(broker, term, part, { commands, isSet })
+    if (outcome !== true) return outcome || 'busy'
+    done.push(...ids)
+    return null
+  })
+}
+
+/**
+ * Stores a batch in parts if one entry is too small for it, and resolves to the response. `append`
+ * resolves to why it has failed, or to null. Rejects with NotLeaderError.
+ */
+export async function storeInEntries<T>(
+  term: LeaderTerm,
+  batch: readonly T[],
+  append: (part: T[]) => Promise<string | null>
+): Promise<RemotingCommand> {
+  for (let at = 0, count = batch.length; at < batch.length; ) {
+    const reason = await append(batch.slice(at, at + count))
+    term.throwIfEnded()
+    if (reason === null) at += count
+    else if (reason === 'tooLarge' && count > 1) count = Math.ceil(count / 2)
+    else return response(ResponseCode.SERVICE_NOT_AVAILABLE, `its log rejects them: ${reason}`)
+  }
+  return response(ResponseCode.SUCCESS)
 }
 
 /** The time distinguishes messages that had one position before and after a fork (R-F3). */

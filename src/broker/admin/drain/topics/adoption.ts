@@ -23,7 +23,7 @@ import { unreadableError } from '../../../produce/jobs/markers.ts'
 import { copyForTopic } from '../../../produce/validation/delivery.ts'
 import type { AdminContext } from '../../context.ts'
 import { putTopic, startAtFirstOffsets } from '../../requests/topicSettings.ts'
-import { encodeMoved } from '../movedMessages.ts'
+import { encodeMoved, storeInEntries } from '../movedMessages.ts'
 
 /** Returns the feature that takes over the topics of draining groups. */
 export function adoption(broker: AdminContext): Feature<AdminContext> {
@@ -122,15 +122,14 @@ function storeValues(
     })
     if (!store.tables.compacted.has(topic) || topics.find(topic)?.successor !== undefined)
       return response(ResponseCode.TOPIC_NOT_EXIST, `it no longer has the topic ${topic}`)
-    if (values.size === 0) return response(ResponseCode.SUCCESS)
     const inputs = Array.from(values, value => ({
       ...copyForTopic(encodeMoved([value]), topic, value.queueId, storeHost),
       original: undefined
     }))
-    const result = await term.append(inputs, { commands: [] })
-    return result.stored
-      ? response(ResponseCode.SUCCESS)
-      : response(ResponseCode.SERVICE_NOT_AVAILABLE, `its log rejects them: ${result.reason}`)
+    return await storeInEntries(term, inputs, async part => {
+      const result = await term.append(part, { commands: [] })
+      return result.stored ? null : result.reason
+    })
   })
 }
 
