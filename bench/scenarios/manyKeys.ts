@@ -11,6 +11,7 @@
  * `--sends` compares 1 KiB sends with a key to two topics, alternately, on three brokers that
  * flush.
  */
+
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import process from 'node:process'
@@ -31,6 +32,7 @@ import {
   request
 } from '../../src/protocol/index.ts'
 import { RemotingClient } from '../../src/remoting/index.ts'
+import { CLUSTER } from '../../src/store/index.ts'
 import { Brokers } from '../brokers.ts'
 import { runLoad } from '../harness/system.ts'
 import { untilServed } from '../loads/probe.ts'
@@ -97,7 +99,7 @@ async function fill({ term, storeHost }: Broker, count: number): Promise<void> {
       queueId: i % QUEUES,
       properties: encodeProperties([[MessageProperty.SHARDING_KEY, `device-${from + i}`]])
     }))
-    const result = await term.append(messages)
+    const result = await term.append(messages, { payer: CLUSTER })
     if (!result.stored) throw new Error(`not stored: ${result.reason}`)
   }
 }

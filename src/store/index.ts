@@ -70,6 +70,7 @@ export {
 } from './offline/restoreGroup.ts'
 export { openStore } from './openStore.ts'
 export type { StoreOptions, StoreSettings } from './options.ts'
+export { CLUSTER, type Meter, mandatory, type Party, type Payer } from './payer.ts'
 export type { LeaseHolder, PopCheckpoint } from './pop/pop.ts'
 export {
   failedMessageOf,

@@ -1,7 +1,7 @@
 import type { Logger } from '../platform/index.ts'
 import type { RaftStatus } from '../raft/index.ts'
 import type { Applied } from './applied.ts'
-import type { MessageInput } from './messageInput.ts'
+import type { Meter } from './payer.ts'
 
 /**
  * The listeners of one kind of event. If one throws, the error is only logged, because an error
@@ -42,7 +42,7 @@ export class StoreEvents {
   readonly pinned: Listeners<number>
   readonly replies: Listeners<void>
   /** A single listener, because it is called for each message. */
-  appended: ((message: MessageInput, bytes: number) => void) | null = null
+  meter: Meter | null = null
 
   constructor(logger: Logger) {
     this.applied = new Listeners(logger)

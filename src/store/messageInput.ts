@@ -26,6 +26,6 @@ export interface MessageInput {
   lmqNamesAt?: number | undefined
   /** The stored message of which this is a copy. The store ignores it. */
   original?: Uint8Array | undefined
-  /** The account that sent it, for `Store.onAppend`. It is not stored. */
+  /** The account that sent it, for the `Meter`. It is not stored. */
   account?: string | undefined
 }

@@ -260,7 +260,8 @@ export class OpenedStore implements StateMachine {
         tables,
         isReady: () => this.appender.ready,
         leaderId,
-        propose: (command, waiter) => this.appender.addCommand(encodeCommand(command), waiter)
+        propose: (command, waiter) =>
+          this.appender.addCommand(encodeCommand(command), waiter, command.offsets)
       },
       parts.offsetCommitIntervalMs
     )

@@ -3,6 +3,7 @@
  * underlying parts are closed and reopened, while the store and its listeners remain. So get a part
  * from the store when you need it, and do not keep it beyond one event loop tick.
  */
+
 import { Mutex } from '../platform/index.ts'
 import type { SendId } from '../protocol/index.ts'
 import type { GroupAdmin, RaftNode, RaftStatus, StopOptions } from '../raft/index.ts'
@@ -17,6 +18,7 @@ import type { StoreEvents } from './listeners.ts'
 import type { MessageInput } from './messageInput.ts'
 import type { OpenedStore, StoreRuntime, TieredRuntime } from './openedStore.ts'
 import type { StoreSettings } from './options.ts'
+import type { Meter, Payer } from './payer.ts'
 import type { CompactedLookups } from './read/compactedLookups.ts'
 import type { QueuePositions } from './read/queuePositions.ts'
 import type { ReadableQueues } from './read/readableQueues.ts'
@@ -137,15 +139,12 @@ export class WritableStore {
     this.#host.events.pinned.add(listener)
   }
 
-  /**
-   * Sets the listener for each message that is accepted for the log, with its size there. It runs
-   * within the append, and must not write. Returns a function that removes it.
-   */
-  onAppend(listener: (message: MessageInput, bytes: number) => void): () => void {
+  /** Sets the meter of all writes. Returns a function that removes it. */
+  setMeter(meter: Meter): () => void {
     const { events } = this.#host
-    events.appended = listener
+    events.meter = meter
     return () => {
-      if (events.appended === listener) events.appended = null
+      if (events.meter === meter) events.meter = null
     }
   }
 
@@ -173,9 +172,10 @@ export class WritableStore {
    */
   appendBatch(
     messages: readonly MessageInput[],
-    waiter: BatchAppendWaiter
+    waiter: BatchAppendWaiter,
+    payer?: Payer
   ): AppendRejection | null {
-    return this.#current.appender.appendBatch(messages, waiter)
+    return this.#current.appender.appendBatch(messages, waiter, payer)
   }
 
   /**
@@ -187,9 +187,10 @@ export class WritableStore {
     messages: readonly MessageInput[],
     commands: readonly Command[],
     waiter: BatchAppendWaiter,
-    freesSpace?: boolean
+    freesSpace?: boolean,
+    payer?: Payer
   ): AppendRejection | null {
-    return this.#current.appender.appendAtomic(messages, commands, waiter, freesSpace)
+    return this.#current.appender.appendAtomic(messages, commands, waiter, freesSpace, payer)
   }
 
   /**
@@ -205,8 +206,8 @@ export class WritableStore {
    * NotLeaderError, or StoreError ('busy', 'timeout', 'stopped', 'tooLarge').
    * `before` precede it in the same entry; then no command may create or delete a topic.
    */
-  execute(command: Command, before?: readonly Command[]): Promise<CommandResult> {
-    return this.#current.appender.execute(command, before)
+  execute(command: Command, payer?: Payer, before?: readonly Command[]): Promise<CommandResult> {
+    return this.#current.appender.execute(command, payer, before)
   }
 
   get featureLevel(): FeatureLevel {

@@ -1,5 +1,6 @@
 // tier: thorough (a long series of cases)
 /** Quotas and the audit trail at gateways, where clients race, fail over or reach a limit. */
+import { CLUSTER } from '../../src/store/index.ts'
 import type rhea from 'rhea'
 import t, { type Test } from 'tap'
 import { Descriptor, type Typed, types } from '../../src/amqp/library.ts'
@@ -187,7 +188,7 @@ t.test("servers renew their user's leases up to twice its quota, even in a flood
   await client.put('leases', 'm')
   const { popTime } = (await client.popOne('leases', 'leases')).extFields!
   const usage = broker.quotas.of('leases')!
-  usage.writesFreely = usage.overdraws = () => false
+  usage.writesFreely = usage.mayOverdraw = () => false
   const queue = { consumerGroup: 'leases', topic: 'leases', queueId: 0, offset: 0 }
   const extraInfo = `0 ${popTime} 60000 0 0 b 0 0`
   const lease = { ...queue, extraInfo, invisibleTime: 60_000, keepHandle: true }
@@ -196,11 +197,11 @@ t.test("servers renew their user's leases up to twice its quota, even in a flood
     return (await signer.invoke(RequestCode.CHANGE_MESSAGE_INVISIBLETIME, fields)).code
   }
   const { SUCCESS, FLOW_CONTROL } = ResponseCode
-  broker.quotas.storage!.add(usage, 15_000)
+  ledger.add('leases', 15_000 - ledger.of('leases'), 10_000)
   const before = ledger.of('leases')
   t.strictSame([await renew(client), await renew(operator)], [FLOW_CONTROL, SUCCESS])
   t.ok(ledger.of('leases') > before, 'the renewal counts')
-  broker.quotas.storage!.add(usage, 5_000)
+  ledger.add('leases', 5_000, 10_000)
   t.equal(await renew(operator), FLOW_CONTROL)
 })
 
@@ -280,7 +281,7 @@ t.test('a session or topic that survives its leader has an audit event', thoroug
   const execute = term.execute.bind(term)
   const committed = new Collector<unknown>()
   t.capture(term, 'execute', async command => {
-    const result = await execute(command)
+    const result = await execute(command, CLUSTER)
     const isChange = command.type === 'putTopic' || JSON.stringify(command).includes('"gateway:')
     if (!isChange) return result
     committed.add(command)

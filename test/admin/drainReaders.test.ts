@@ -1,4 +1,5 @@
 // tier: thorough (simulates a cluster for each test)
+
 import t from 'tap'
 import { ownRecord } from '../../src/broker/cluster/registration/storedGroups.ts'
 import type { Broker } from '../../src/broker/index.ts'
@@ -12,6 +13,7 @@ import {
   ResponseCode,
   SystemTopic
 } from '../../src/protocol/index.ts'
+import { CLUSTER } from '../../src/store/index.ts'
 import { type SimulatedGroups, withGroups } from '../broker/cluster/exchange/simulatedGroups.ts'
 import { MemoryBucket, SMALL_TIERED_STORE } from '../tiered/memoryBucket.ts'
 
@@ -72,7 +74,7 @@ t.test(
     await send(b)
     await commit(b, 'Current', 1)
     await commit(b, 'Evicted', 0)
-    await b.term.execute({ type: 'deleteGroup', group: 'Evicted', cleanOffsets: false })
+    await b.term.execute({ type: 'deleteGroup', group: 'Evicted', cleanOffsets: false }, CLUSTER)
     t.match(await c.run(`${DRAIN} b`, 2), /T@Adopted +1 +wait.*T@Evicted +1 +wait/s)
     for (const group of ['Adopted', 'Evicted']) await c.run(`deleteSubGroup -c C -g ${group}`)
     await c.run(`${DRAIN} b`)

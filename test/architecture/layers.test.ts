@@ -33,6 +33,7 @@ const MODULES = {
       'counters.ts',
       'keyHash.ts',
       'messageInput.ts',
+      'payer.ts',
       'storeClock.ts',
       'storedMessageView.ts',
       'tagsCode.ts'

@@ -1,5 +1,6 @@
 // tier: default
 /** Retained messages and offline sessions are in the brokers' state database, not in a heap. */
+
 import t, { type Test } from 'tap'
 import { GatewayStorage, GatewayStorages } from '../../src/gateway/index.ts'
 import { Source } from '../../src/mqtt/delivery/source.ts'
@@ -11,6 +12,7 @@ import { SessionMemory } from '../../src/mqtt/sessions/sessionMemory.ts'
 import type { SessionRecord } from '../../src/mqtt/sessions/sessionRecord.ts'
 import { MemoryBudget } from '../../src/platform/index.ts'
 import { RequestCode } from '../../src/protocol/index.ts'
+import { CLUSTER } from '../../src/store/index.ts'
 import { DiskValues } from '../../src/store/values/diskValues.ts'
 import { eventually, until } from '../broker/helpers.ts'
 import { backendOf, startCluster } from '../client/cluster.ts'
@@ -298,7 +300,7 @@ t.test('a broker writes values before they exceed their part of its memory', asy
     room: 'gateway:retained:T',
     value: 'x'.repeat(300_000)
   } as const
-  for (let i = 0; i < 10; i++) await term.execute({ ...change, key: String(i) })
+  for (let i = 0; i < 10; i++) await term.execute({ ...change, key: String(i) }, CLUSTER)
   t.equal(store.tables.diskValues.retainedUsage.total, 3_000_010)
   t.ok(peakBytes < 2 * limitBytes, `${peakBytes} bytes`)
 })

@@ -1,4 +1,5 @@
 import { backoffMs, pause, reasonOf, settlesWithin } from '../../platform/index.ts'
+import { CLUSTER } from '../../store/index.ts'
 import { JOINING } from '../core/clusterMetadata/index.ts'
 import type { Feature } from '../core/feature.ts'
 import type { LeaderTerm } from '../core/leaderTerm.ts'
@@ -65,7 +66,7 @@ async function ensureInitialState(
 ): Promise<void> {
   const isNew = store.tables.topics.size === 0 && config.settings.nameServers.length > 0
   await Promise.all([
-    isNew ? term.execute(JOINING.put('', true)) : null,
+    isNew ? term.execute(JOINING.put('', true), CLUSTER) : null,
     term.initializeFeatureLevel(),
     ensureKeys(term, secrets, platform.random)
   ])

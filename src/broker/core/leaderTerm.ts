@@ -14,6 +14,7 @@ import type {
   Loss,
   MessageInput,
   OffsetCommitOptions,
+  Payer,
   WritableStore
 } from '../../store/index.ts'
 
@@ -26,6 +27,8 @@ export type AppendResult<Reason = AppendFailure> =
   | { readonly stored: false; readonly reason: Reason }
 
 export interface AppendOptions {
+  /** Pays for the commands, and for those messages that name no account themselves. */
+  readonly payer: Payer
   /** Applied together with the messages, or not at all (R-A3). */
   readonly commands?: readonly Command[]
   /**
@@ -45,6 +48,7 @@ type ClassOf<T> = abstract new (...parameters: never) => T
  *
  * This is the broker's only way to write to the log. An operation reads `broker.term` once, before
  * the state on which its writes depend, and passes it to the functions that write for it.
+ * Each write names its `Payer`; a message names its own, and an offset commit its group.
  */
 export class LeaderTerm {
   readonly #store: WritableStore
@@ -161,7 +165,7 @@ export class LeaderTerm {
    */
   tryAppend(
     messages: readonly MessageInput[],
-    options: AppendOptions = {}
+    options: AppendOptions
   ): AppendRejection | Promise<AppendResult> {
     const waiter = new PromiseWaiter()
     return this.submit(messages, options, waiter) ?? waiter.result
@@ -170,14 +174,14 @@ export class LeaderTerm {
   /** Like `tryAppend`, for hot paths: returns null, and reports the outcome to `waiter`. */
   submit(
     messages: readonly MessageInput[],
-    { commands, freesSpace }: AppendOptions,
+    { payer, commands, freesSpace }: AppendOptions,
     waiter: BatchAppendWaiter
   ): AppendRejection | null {
     if (!this.isActive) return 'notLeader'
     // Unlike an atomic append, a batch is rejected if the deletion of its topic is pending.
     return commands === undefined && freesSpace !== true
-      ? this.#store.appendBatch(messages, waiter)
-      : this.#store.appendAtomic(messages, commands ?? [], waiter, freesSpace)
+      ? this.#store.appendBatch(messages, waiter, payer)
+      : this.#store.appendAtomic(messages, commands ?? [], waiter, freesSpace, payer)
   }
 
   /** Like `submit`, for the single message of a client's send. */
@@ -196,7 +200,7 @@ export class LeaderTerm {
    */
   async append(
     messages: readonly MessageInput[],
-    options?: AppendOptions
+    options: AppendOptions
   ): Promise<AppendResult<AppendFailure | AppendRejection>> {
     const result = this.tryAppend(messages, options)
     if (result === 'notLeader') throw this.notLeader()
@@ -208,17 +212,19 @@ export class LeaderTerm {
    * if the term ends first, or with StoreError ('busy', 'timeout', 'stopped', 'tooLarge').
    * `before` precede it in the same entry; then no command may create or delete a topic.
    */
-  execute(command: Command, before?: readonly Command[]): Promise<CommandResult> {
-    return this.isActive ? this.#store.execute(command, before) : Promise.reject(this.notLeader())
+  execute(command: Command, payer: Payer, before?: readonly Command[]): Promise<CommandResult> {
+    return this.isActive
+      ? this.#store.execute(command, payer, before)
+      : Promise.reject(this.notLeader())
   }
 
   /**
    * Resolves when all earlier writes of this term are applied, including those that timed out.
    * This also proves that the member still led after the call. Rejects like `execute`.
    */
-  async barrier(): Promise<void> {
+  async barrier(payer: Payer): Promise<void> {
     // Every version can apply an empty offset commit, so a barrier needs no feature level.
-    await this.execute({ type: 'commitOffsets', offsets: [] })
+    await this.execute({ type: 'commitOffsets', offsets: [] }, payer)
   }
 
   /**
@@ -227,10 +233,11 @@ export class LeaderTerm {
    */
   executeDeletion(
     command: Command,
+    payer: Payer,
     losses: readonly Loss[],
-    propose = () => this.execute(command)
+    propose = () => this.execute(command, payer)
   ): Promise<CommandResult> {
-    const execute = (each: Command) => (each === command ? propose() : this.execute(each))
+    const execute = (each: Command) => (each === command ? propose() : this.execute(each, payer))
     return this.#store.losses.execute(command, losses, execute)
   }
 

@@ -1,6 +1,6 @@
 import type { LeaderTerm } from '../../broker/index.ts'
 import { type Clock, pause } from '../../platform/index.ts'
-import type { Command, Store } from '../../store/index.ts'
+import { CLUSTER, type Command, type Store } from '../../store/index.ts'
 import { type Copies, failureOf } from '../../store/parts.ts'
 
 /** Maximum number of commands in flight. */
@@ -49,7 +49,7 @@ export class CopyWriter {
   /** Proposes a command. Await `applied` before messages that depend on it. */
   propose(command: Command): void {
     this.#assertLeader()
-    this.#track(this.term.execute(command))
+    this.#track(this.term.execute(command, CLUSTER))
   }
 
   /** Proposes commands, and resolves when they and all earlier writes are applied. */

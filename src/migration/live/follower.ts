@@ -1,5 +1,6 @@
 import type { ClusterContext, LeaderTerm } from '../../broker/index.ts'
 import { endOfTick, pause, reasonOf } from '../../platform/index.ts'
+import { CLUSTER } from '../../store/index.ts'
 import { queuedSnapshot } from '../verify/side.ts'
 import { copyUsers } from './accounts.ts'
 import { hasController, readReplicas } from './controller.ts'
@@ -162,7 +163,7 @@ export class Follower {
     const { broker, settings } = master
     const term = this.#term
     // Writes of an earlier session may still be pending.
-    await term.barrier()
+    await term.barrier(CLUSTER)
     const log = await broker.log()
     const copiedTo = await this.#begin(log)
     await copyUsers(this.#broker, broker, settings)
@@ -222,7 +223,7 @@ export class Follower {
     let count = 0
     for (;;) {
       this.receivedMs = clock.wallMs()
-      if (link.term > copiedTerm(store)) await this.#term.execute(recordTerm(link.term))
+      if (link.term > copiedTerm(store)) await this.#term.execute(recordTerm(link.term), CLUSTER)
       await copy.copy(bytes, link.waitingBytes)
       count += bytes.length
       const isLate = clock.monotonicMs() - startMs >= COMMIT_MS
@@ -276,7 +277,7 @@ export class Follower {
       if (store.queues.topics().length > 0)
         throw new Error(`this group has messages of its own: ${START_OVER}`)
       const start = Math.max(0, log.start)
-      await this.#term.execute(recordCopied(start))
+      await this.#term.execute(recordCopied(start), CLUSTER)
       return start
     }
     if (position < log.start)

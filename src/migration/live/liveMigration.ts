@@ -22,6 +22,7 @@ import {
   type VerifyDepth
 } from '../../protocol/index.ts'
 import type { Connection } from '../../remoting/index.ts'
+import { CLUSTER } from '../../store/index.ts'
 import { failureText, resumeService, rollBack, settleRollback } from '../rollback/rollback.ts'
 import { describeCopy } from '../verify/members.ts'
 import { verifyCopy } from '../verify/verifyCopy.ts'
@@ -210,7 +211,7 @@ class LiveMigration implements Migration {
   async limitRate(rateLimit: number): Promise<StepResult> {
     const { term } = this.#broker
     if (!term.isActive) return NOT_LEADER
-    await term.execute(recordRateLimit(rateLimit))
+    await term.execute(recordRateLimit(rateLimit), CLUSTER)
     return { refusal: null, text: `the limit is ${rateLimit} MiB per second` }
   }
 
@@ -256,7 +257,7 @@ class LiveMigration implements Migration {
       // A rollback that holds requests has begun another `LeaderTerm`.
       const current = step === 'rollback' && this.#run === run ? this.#broker.term : term
       await this.#retryDuring(current, async () => {
-        await current.barrier()
+        await current.barrier(CLUSTER)
         await resumeService(current, this.#broker)
       })
     }

@@ -1,6 +1,7 @@
 import type { ClusterContext, LeaderTerm } from '../../broker/index.ts'
 import { forEachConcurrently, pause, reasonOf } from '../../platform/index.ts'
 import { parseHostText, REPLACED_SUFFIX, type VerifyDepth } from '../../protocol/index.ts'
+import { CLUSTER } from '../../store/index.ts'
 import { assertLiveLayout } from '../layouts.ts'
 import { compareState } from '../verify/compareState.ts'
 import type { Findings } from '../verify/findings.ts'
@@ -117,7 +118,7 @@ export class Cutover {
     const keys = [...CHANGED, ...held.map(([key]) => key)]
     const own = Object.fromEntries(keys.map(key => [key, settings.get(key) ?? '']))
     const original = { master: master.address, settings: own, names }
-    await this.#term.execute(recordChanged(original))
+    await this.#term.execute(recordChanged(original), CLUSTER)
     follower.isUrgent = true
     await movePopsToLog(master)
     // Setting brokerPermission makes it register immediately.
@@ -149,7 +150,7 @@ export class Cutover {
       // The hold is shorter if the copy has caught up.
       await follower.catchUp()
     }
-    await this.#term.execute(recordChanged({ ...original, mayBeFenced: true }))
+    await this.#term.execute(recordChanged({ ...original, mayBeFenced: true }), CLUSTER)
 
     progress('the last messages are copied')
     const heldMs = clock.monotonicMs()
@@ -203,9 +204,10 @@ export class Cutover {
         bootTime,
         hasController: hasController(o.settings),
         verification
-      })
+      }),
+      CLUSTER
     )
-    await this.#term.execute(recordCutover(master.address))
+    await this.#term.execute(recordCutover(master.address), CLUSTER)
   }
 
   /**
@@ -215,7 +217,7 @@ export class Cutover {
   async #assertLeader(): Promise<void> {
     // First, because it may take longer than an election here.
     await this.#assertMasterIsLeader()
-    await this.#term.barrier()
+    await this.#term.barrier(CLUSTER)
   }
 
   async #assertMasterIsLeader(): Promise<void> {
@@ -267,7 +269,7 @@ export async function restoreSettings(
   if (changed === null) return
   // RocketMQ goes on resolving them, and the next cutover copies those that are still open.
   await forEachConcurrently([...broker.store.tables.transactions.keys()], async physicalOffset => {
-    await term.execute({ type: 'closeTransaction', physicalOffset })
+    await term.execute({ type: 'closeTransaction', physicalOffset }, CLUSTER)
   })
   const restoreMaster = async (): Promise<void> => {
     const master = masters.at(changed.master)
@@ -286,7 +288,7 @@ export async function restoreSettings(
     const current = () => masters.current.guardedBy(() => term.throwIfEnded())
     await restoreDiscarded(broker, follower, current)
   }
-  await term.execute(recordChanged(null))
+  await term.execute(recordChanged(null), CLUSTER)
   broker.logger.warn('LMQ8004: Cutover aborted; the RocketMQ master stays in service', {
     master: changed.master
   })
@@ -319,7 +321,7 @@ export async function retire(
       change(masters.at(address), { brokerPermission: NO_PERMISSION })
     )
   ])
-  await term.execute(recordChanged(null))
+  await term.execute(recordChanged(null), CLUSTER)
 }
 
 /** Changes settings only if they differ: RocketMQ rewrites its file and re-registers each time. */

@@ -9,9 +9,11 @@
  *       │      relay to it, and its other brokers get their settings. A failure is retried
  *   done: clients have had the time to refresh their routes
  */
+
 import { type ClusterContext, jobCount, type LeaderTerm, rollbackOf } from '../../broker/index.ts'
 import { pause, reasonOf } from '../../platform/index.ts'
 import { REPLACED_SUFFIX, topicKindOf } from '../../protocol/index.ts'
+import { CLUSTER } from '../../store/index.ts'
 import {
   awaitElection,
   hasController,
@@ -105,7 +107,7 @@ export async function rollBack(
     returnedUsers = users
   }
 
-  await term.execute(recordExposed(true))
+  await term.execute(recordExposed(true), CLUSTER)
   await expose(master, cutover)
   // A client learns the route within one period, and sends a heartbeat within the next.
   const knownMs = clock.monotonicMs() + 2 * broker.config.settings.shutdownGraceMs
@@ -128,9 +130,9 @@ export async function rollBack(
 
   progress('requests are held, and the last messages are sent')
   const heldFromMs = clock.wallMs()
-  await term.execute(recordRollback({ stage: 'sending' }))
+  await term.execute(recordRollback({ stage: 'sending' }), CLUSTER)
   // Writes that were accepted before that took effect are applied after this.
-  await Promise.all([store.offsets.awaitApplied(), leading().barrier()])
+  await Promise.all([store.offsets.awaitApplied(), leading().barrier(CLUSTER)])
   const sent = await data.finish()
   // A consumer may have connected in the meantime, or a topic may have been created.
   await prepare()
@@ -142,8 +144,8 @@ export async function rollBack(
   const notes = unknown.length > 0 ? [...sent.notes, warning] : sent.notes
   const report = { ...sent, notes, timeMs, durationMs: Math.round(clock.wallMs() - timeMs) }
   await Promise.all([
-    leading().execute(recordExposed(false)),
-    leading().execute(recordRollback({ stage: 'switching', report, heldFromMs }))
+    leading().execute(recordExposed(false), CLUSTER),
+    leading().execute(recordRollback({ stage: 'switching', report, heldFromMs }), CLUSTER)
   ])
   await switchOver(leading(), broker, masters)
   logger.info('This group was rolled back to RocketMQ', {
@@ -238,15 +240,16 @@ async function switchOver(
   const nowMs = broker.platform.clock.wallMs()
   const heldMs = Math.max(0, Math.round(nowMs - (state.heldFromMs ?? nowMs)))
   await term.execute(
-    recordRollback({ ...state, report: { ...state.report, heldMs }, serves: true })
+    recordRollback({ ...state, report: { ...state.report, heldMs }, serves: true }),
+    CLUSTER
   )
 }
 
 /** Returns the group to service if its rollback has not sent everything. */
 export async function resumeService(term: LeaderTerm, { store }: ClusterContext): Promise<void> {
   if (rollbackOf(store)?.stage !== 'sending') return
-  await term.execute(recordExposed(true))
-  await term.execute(recordRollback(null))
+  await term.execute(recordExposed(true), CLUSTER)
+  await term.execute(recordRollback(null), CLUSTER)
 }
 
 /** Completes a rollback that has sent everything, and undoes any other. */
@@ -283,7 +286,7 @@ export async function settleRollback(
     })
   )
   while (term.isActive && clock.monotonicMs() < movedMs) await pause(clock, POLL_MS)
-  await term.execute(recordRollback({ ...state, stage: 'done' }))
+  await term.execute(recordRollback({ ...state, stage: 'done' }), CLUSTER)
 }
 
 /** Gives RocketMQ's brokers the settings that the cutover has left. */
@@ -305,7 +308,7 @@ async function hide(term: LeaderTerm, { store }: ClusterContext, masters: Master
       })
     })
   )
-  await term.execute(recordExposed(false))
+  await term.execute(recordExposed(false), CLUSTER)
 }
 
 /** Returns the message of a failed rollback, which says who serves the clients now. */

@@ -60,9 +60,9 @@ export const TRAITS = {
   auditsBody: 'Its body describes a change, and is recorded in the audit trail.',
   countsAsInput: 'It never waits for a client, so a follower lets further large ones wait for it.',
   countsAsRead: 'The response, or the message that it reads, counts against the read quota.',
-  countsAsStored: 'Its content is copied into the log, and counts against the storage quota.',
-  countsAsCommand: 'A flood of them counts against the storage quota.',
-  preservesWork: 'A command that may exceed the storage quota, which slows reads instead.',
+  countsAsStored: 'Its content is copied into the log, and must fit into the storage quota.',
+  countsAsCommand: 'Beyond the storage quota, only the allowance for commands admits it.',
+  preservesWork: 'It may exceed the storage quota, which slows reads instead.',
   claimsNothing: 'Creates no topic or group for the quotas, or claims them itself.'
 } as const
 

@@ -5,6 +5,7 @@
  *
  *   append → open batch → closed → taken (index, term known) → applied: waiters notified
  */
+
 import type { Timer } from '../../platform/index.ts'
 import type { SendId } from '../../protocol/index.ts'
 import { ENTRY_HEADER_BYTES, type Proposal, type ProposalSource } from '../../raft/index.ts'
@@ -12,6 +13,7 @@ import type { DenseQueues } from '../epochs/denseForks.ts'
 import { baseOffsetAfter } from '../epochs/epochs.ts'
 import type { LightQueue } from '../light/lightQueue.ts'
 import type { MessageInput } from '../messageInput.ts'
+import { CLUSTER, type Payer } from '../payer.ts'
 import type { CommandResult } from '../state/types.ts'
 import { belongsToQueue } from '../storedMessageView.ts'
 import { encodeCommand, TRAILER_LENGTH_BYTES } from '../tables/commandCodec.ts'
@@ -92,7 +94,7 @@ export class Appender implements ProposalSource {
       queues: host.queues,
       tables: host.tables,
       cursorOf: topic => this.#cursorOf(topic),
-      addCommand: (command, waiter) => this.addCommand(command, waiter),
+      addCommand: (command, waiter, payer) => this.addCommand(command, waiter, payer),
       closeEntry: () => this.#closeOpen()
     }
     this.#slab = new Slab(Math.min(BATCH_BYTES_TARGET, entryBytesMax), host.blocks)
@@ -150,6 +152,7 @@ export class Appender implements ProposalSource {
     waiter.queueOffset = this.#write(batch, cursor, message, size)
     waiter.physicalOffset = this.#lastBodyOffset
     if (waiter.sendId) this.#addSendId(batch, waiter.sendId, waiter.physicalOffset, 1)
+    this.#host.events.meter?.charge(message, batch.takeUncharged(), message, size)
     batch.addWaiter(waiter)
     this.#accepted(batch, size, waiter)
     return null
@@ -158,11 +161,12 @@ export class Appender implements ProposalSource {
   /** Appends messages that a producer sent as a batch. */
   appendBatch(
     messages: readonly MessageInput[],
-    waiter: BatchAppendWaiter
+    waiter: BatchAppendWaiter,
+    payer?: Payer
   ): AppendRejection | null {
     for (const { topic } of messages)
       if (this.#cursors.find(topic)?.deleted === true) return this.#rejected('topicDeleted')
-    return this.appendAtomic(messages, NO_COMMANDS, waiter)
+    return this.appendAtomic(messages, NO_COMMANDS, waiter, false, payer)
   }
 
   /** See `WritableStore.appendAtomic`. */
@@ -170,7 +174,8 @@ export class Appender implements ProposalSource {
     messages: readonly MessageInput[],
     commands: readonly Command[],
     waiter: BatchAppendWaiter,
-    freesSpace = false
+    freesSpace = false,
+    payer: Payer = CLUSTER
   ): AppendRejection | null {
     // The topic's queues restart after its deletion, so the deletion must be the end of its entry.
     if (commands.some(command => command.type === 'deleteTopic')) return 'illegal'
@@ -201,12 +206,14 @@ export class Appender implements ProposalSource {
       const bytes = this.#writer.prepare(messages[i]!, cursors[i]!.topicBytes, offsets[i]!)
       waiter.queueOffsets[i] = this.#write(batch, cursors[i]!, messages[i]!, bytes)
       waiter.physicalOffsets[i] = this.#lastBodyOffset
+      this.#host.events.meter?.charge(payer, 0, messages[i], bytes)
     }
     waiter.queueOffset = waiter.queueOffsets[0]!
     waiter.physicalOffset = waiter.physicalOffsets[0]!
     for (const command of encoded) batch.addCommand(command, null)
     this.#pendingCommands += encoded.length
     if (waiter.sendId) this.#addSendId(batch, waiter.sendId, waiter.physicalOffset, messages.length)
+    this.#host.events.meter?.charge(payer, batch.takeUncharged())
     batch.addBatchWaiter(waiter)
     this.#accepted(batch, size + commandBytes, waiter)
     return null
@@ -225,6 +232,7 @@ export class Appender implements ProposalSource {
     const batch = this.#batchFor(size + TRAILER_LENGTH_BYTES)
     batch.copy(this.#slab, messages, copies.count)
     batch.addCommand(encoded, null)
+    this.#host.events.meter?.charge(CLUSTER, messages.length + batch.takeUncharged())
     this.#pendingCommands += 1
     batch.addWaiter(waiter)
     this.#accepted(batch, size, waiter)
@@ -233,14 +241,14 @@ export class Appender implements ProposalSource {
   }
 
   /** See `WritableStore.execute`. */
-  execute(command: Command, before?: readonly Command[]): Promise<CommandResult> {
+  execute(command: Command, payer?: Payer, before?: readonly Command[]): Promise<CommandResult> {
     return new Promise((resolve, reject) => {
       const failed = (reason: string): void => reject(failureOf(reason, this.#host.leaderId()))
       const waiter = { applied: resolve, failed }
       const rejection =
         command.type === 'putTopic' || command.type === 'deleteTopic'
-          ? proposeTopicChange(this.topicChanges, command, waiter)
-          : this.addCommand(encodeCommand(command), waiter, before?.map(encodeCommand))
+          ? proposeTopicChange(this.topicChanges, command, waiter, payer)
+          : this.addCommand(encodeCommand(command), waiter, payer, before?.map(encodeCommand))
       if (rejection !== null) failed(rejection)
     })
   }
@@ -249,6 +257,7 @@ export class Appender implements ProposalSource {
   addCommand(
     command: Buffer,
     waiter: CommandWaiter | null,
+    payer: Payer = CLUSTER,
     before: readonly Buffer[] = NO_COMMANDS
   ): AppendRejection | null {
     let bytes = command.length
@@ -257,6 +266,7 @@ export class Appender implements ProposalSource {
     if (!this.#ready) return 'notLeader'
     if (bytes > this.#appendBytesMax) return 'tooLarge'
     if (this.isFullOfCommands || this.#host.gate.rejects) return 'busy'
+    if (this.#host.events.meter?.admits(payer, bytes) === false) return 'busy'
     let batch = this.#open
     const fits =
       batch instanceof MessageBatch
@@ -269,6 +279,7 @@ export class Appender implements ProposalSource {
     }
     for (const each of before) batch.addCommand(each, null)
     batch.addCommand(command, waiter)
+    this.#host.events.meter?.charge(payer, batch.takeUncharged())
     this.#linger.spacing.joined(0)
     batch.bytesHeld += bytes
     this.#pendingBytes += bytes
@@ -388,7 +399,6 @@ export class Appender implements ProposalSource {
     }
     this.#writer.write(this.#slab.bytes, at, queueOffset)
     this.#lastBodyOffset = batch.bodyOffset(at)
-    this.#host.events.appended?.(message, size)
     return queueOffset
   }
 

@@ -18,7 +18,7 @@ export interface AppenderHost {
   readonly light: LightTable
   readonly counters: StoreCounters
   readonly storeClock: StoreClock
-  readonly events: Pick<StoreEvents, 'appended'>
+  readonly events: Pick<StoreEvents, 'meter'>
   /** Reports a waiter that threw. */
   waiterFailed(error: unknown): void
   /** Signals that proposals are waiting; see `RaftNode.wake`. */

@@ -73,6 +73,17 @@ abstract class PendingEntry {
   waiting = 0
   bytesHeld = 0
   commandWaiters: (CommandWaiter | null)[] = []
+  #chargedBytes = 0
+
+  /** Size of the entry without its header and messages. */
+  protected abstract get commandBytes(): number
+
+  /** Returns by how much the entry has grown since the last call, apart from its messages. */
+  takeUncharged(): number {
+    const bytes = ENTRY_HEADER_BYTES + this.commandBytes - this.#chargedBytes
+    this.#chargedBytes += bytes
+    return bytes
+  }
 
   appended(index: number, term: number): void {
     this.index = index
@@ -132,6 +143,10 @@ export class MessageBatch extends PendingEntry implements Proposal {
     this.#blocks.hold(this.#slab)
     this.#end = this.#start + ENTRY_HEADER_BYTES
     slab.free = this.#end
+  }
+
+  protected override get commandBytes(): number {
+    return this.#trailerBytes === 0 ? 0 : this.#trailerBytes + TRAILER_LENGTH_BYTES
   }
 
   /** Whether `bytes` more fit. If not, close this batch and open another. */
@@ -310,6 +325,10 @@ export class CommandBatch extends PendingEntry implements Proposal {
   readonly #parts: Buffer[] = []
   #bodyBytes = 0
   #closed: Buffer | null = null
+
+  protected override get commandBytes(): number {
+    return this.#bodyBytes
+  }
 
   hasCapacity(bytes: number, batchBytesMax: number): boolean {
     return ENTRY_HEADER_BYTES + this.#bodyBytes + bytes <= batchBytesMax

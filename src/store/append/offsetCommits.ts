@@ -20,6 +20,8 @@ const OFFSETS_COMMAND_MAX = 5_000
 /** Forwarding brokers hold a request for at most 2 s. */
 const REWIND_RETENTION_MS = 10_000
 
+type OffsetsCommand = Extract<Command, { type: 'setOffsets' | 'commitOffsets' }>
+
 interface PendingOffset extends ConsumerOffset {
   mayGoBack: boolean
 }
@@ -41,7 +43,7 @@ export interface OffsetCommitsHost {
   /** Whether this node is the leader and accepts writes. */
   isReady(): boolean
   leaderId(): string | null
-  propose(command: Command, waiter: CommandWaiter): AppendRejection | null
+  propose(command: OffsetsCommand, waiter: CommandWaiter): AppendRejection | null
 }
 
 export interface OffsetCommitOptions {
@@ -153,7 +155,7 @@ export class OffsetCommits {
     this.#waiters = []
     // Even an empty command notifies the waiters when everything in flight before it has been
     // applied.
-    const commands: Command[] = []
+    const commands: OffsetsCommand[] = []
     if (overwriting.length > 0) commands.push({ type: 'setOffsets', offsets: overwriting })
     if (forward.length > 0 || overwriting.length === 0)
       commands.push({ type: 'commitOffsets', offsets: forward })

@@ -3,7 +3,9 @@
  * deletion records the end of each old queue, and `beginQueues` starts the new one there. Members
  * of older versions know that command, so they stay consistent.
  */
+
 import { higherOffsets, offsetOfQueue } from '../epochs/topicEpochs.ts'
+import type { Payer } from '../payer.ts'
 import { encodeCommand } from '../tables/commandCodec.ts'
 import type { Command } from '../tables/commands.ts'
 import type { StoreTables } from '../tables/tables.ts'
@@ -21,7 +23,7 @@ export interface TopicChangesHost {
   readonly tables: StoreTables
   /** Returns the topic's cursor, created if missing; null if no message can have that name. */
   cursorOf(topic: string): TopicCursor | null
-  addCommand(command: Buffer, waiter: CommandWaiter | null): AppendRejection | null
+  addCommand(command: Buffer, waiter: CommandWaiter | null, payer?: Payer): AppendRejection | null
   /** Ends the entry. Its messages are applied before its commands, so later ones must not join. */
   closeEntry(): void
 }
@@ -29,23 +31,24 @@ export interface TopicChangesHost {
 export function proposeTopicChange(
   host: TopicChangesHost,
   command: TopicCommand,
-  waiter: CommandWaiter
+  waiter: CommandWaiter,
+  payer?: Payer
 ): AppendRejection | null {
   const cursor = host.cursorOf(
     command.type === 'putTopic' ? command.topic.topicName : command.topic
   )
-  if (cursor === null) return host.addCommand(encodeCommand(command), waiter)
+  if (cursor === null) return host.addCommand(encodeCommand(command), waiter, payer)
   if (command.type === 'putTopic') {
     const { readQueueNums, writeQueueNums } = command.topic
     const rejection =
-      beginQueues(host, cursor, Math.max(readQueueNums, writeQueueNums)) ??
-      host.addCommand(encodeCommand(command), waiter)
+      beginQueues(host, cursor, Math.max(readQueueNums, writeQueueNums), payer) ??
+      host.addCommand(encodeCommand(command), waiter, payer)
     if (rejection === null) cursor.deleted = false
     return rejection
   }
   const ends = command.endOffset === undefined ? cursor.ends(host.queues) : [command.endOffset ?? 0]
   const { endOffset = Math.max(...ends) } = command
-  const rejection = host.addCommand(encodeCommand({ ...command, endOffset, ends }), waiter)
+  const rejection = host.addCommand(encodeCommand({ ...command, endOffset, ends }), waiter, payer)
   if (rejection !== null) return rejection
   host.closeEntry()
   cursor.delete(ends)
@@ -56,7 +59,8 @@ export function proposeTopicChange(
 function beginQueues(
   host: TopicChangesHost,
   cursor: TopicCursor,
-  count: number
+  count: number,
+  payer?: Payer
 ): AppendRejection | null {
   const { topic } = cursor
   cursor.firstOffsets = higherOffsets(
@@ -68,7 +72,7 @@ function beginQueues(
     .filter(({ queueId, offset }) => offset > 0 && cursor.nextOffset(host.queues, queueId) === 0)
   for (let at = 0; at < missing.length; at += QUEUES_PER_COMMAND) {
     const queues = missing.slice(at, at + QUEUES_PER_COMMAND)
-    const rejection = host.addCommand(encodeCommand({ type: 'beginQueues', queues }), null)
+    const rejection = host.addCommand(encodeCommand({ type: 'beginQueues', queues }), null, payer)
     if (rejection !== null) return rejection
     host.closeEntry()
     for (const { queueId, offset } of queues) cursor.next.set(queueId, offset)

@@ -1,4 +1,5 @@
 /** The web console as a way in. */
+
 import { ACTIONS } from '../../../src/dashboard/pages.ts'
 import {
   decodeStoredMessages,
@@ -6,6 +7,7 @@ import {
   offsetIdOf,
   RequestCode
 } from '../../../src/protocol/index.ts'
+import { CLUSTER } from '../../../src/store/index.ts'
 import { eventually } from '../../broker/helpers.ts'
 import { UserClient } from '../../broker/security/teams.ts'
 import { type Console, openConsole } from '../../dashboard/console.ts'
@@ -134,7 +136,7 @@ export const dashboard: Way<Viewer> = {
       async ({ cluster, user }) => {
         const leader = cluster.leader()
         const topic = { ...leader.topics.find(user)!, attributes: { 'order.by': 'KEY' } }
-        await leader.term.execute({ type: 'putTopic', topic, ifAbsent: false })
+        await leader.term.execute({ type: 'putTopic', topic, ifAbsent: false }, CLUSTER)
         return { key: 'k', time: '0' }
       },
       'post'

@@ -1,9 +1,11 @@
 /** The ways in for clients of gRPC, MQTT and AMQP. */
+
 import type rhea from 'rhea'
 import { subscriptionKey } from '../../../src/amqp/addresses.ts'
 import { gatewayValues } from '../../../src/broker/consume/gateways/quotas.ts'
 import { GATEWAY_SPACE } from '../../../src/protocol/index.ts'
 import { Code } from '../../../src/proxy/wire/index.ts'
+import { CLUSTER } from '../../../src/store/index.ts'
 import * as jms from '../../amqp/amqpClient.ts'
 import { secretOf } from '../../broker/security/teams.ts'
 import { MqttClient, startGateway as startMqtt } from '../../mqtt/mqttClient.ts'
@@ -158,7 +160,9 @@ export const amqp: Way<JmsClient> = {
       const { user, cluster } = fixture
       const value = `1 ${JSON.stringify({ topic: user, selector: '' })}`
       const subscriptions = gatewayValues(`${GATEWAY_SPACE}jms-subscriptions`)
-      await cluster.leader().term.execute(subscriptions.put(subscriptionKey(user, user, []), value))
+      await cluster
+        .leader()
+        .term.execute(subscriptions.put(subscriptionKey(user, user, []), value), CLUSTER)
       await subscribes(fixture)
     },
     DELETE_SUBSCRIPTION: unsubscribes,

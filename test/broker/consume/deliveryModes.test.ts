@@ -10,7 +10,7 @@ import {
   TrackedMessage,
   Version
 } from '../../../src/protocol/index.ts'
-import { cancelledOf } from '../../../src/store/index.ts'
+import { CLUSTER, cancelledOf } from '../../../src/store/index.ts'
 import { movedPlatform, serving, startBroker, until } from '../helpers.ts'
 import { LiteClient } from '../liteClient.ts'
 import { PopClient } from '../popClient.ts'
@@ -273,7 +273,10 @@ t.test('delivery modes', async t => {
     await clause('a message that is cancelled in flight is not retried', async (t, consumer) => {
       await consumer.send('a')
       const first = (await consumer.take())!
-      await broker.term.execute(cancelledOf(consumer.topic).put(String(first.position), []))
+      await broker.term.execute(
+        cancelledOf(consumer.topic).put(String(first.position), []),
+        CLUSTER
+      )
       await consumer.renew(first, 0)
       await until(() => broker.store.tables.pops.usage.of(consumer.group) === 0)
       await consumer.send('b')

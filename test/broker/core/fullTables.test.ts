@@ -1,4 +1,5 @@
 // tier: thorough (fills each table of a small budget)
+
 import t, { type Test } from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'
 import { cleanUp } from '../../../src/broker/metadata/groups/groupCleanup.ts'
@@ -6,6 +7,7 @@ import { precedesTopic } from '../../../src/broker/metadata/groups/index.ts'
 import { newGroup } from '../../../src/broker/metadata/groups/unusedGroups.ts'
 import { offsetWithoutLeader } from '../../../src/broker/metadata/offsets/index.ts'
 import { LanguageCode, LockBatchRequestBody, RequestCode } from '../../../src/protocol/index.ts'
+import { CLUSTER } from '../../../src/store/index.ts'
 import { TABLE_NAMES, TABLE_SETTINGS, Tables } from '../../programs/production/tables.ts'
 import {
   halt,
@@ -90,12 +92,15 @@ t.test('a group whose commit was rejected skips no message', async t => {
 
   // A lock keeps each group from being evicted.
   for (let n = 0; await broker.groups.ensure(`${n}`.padEnd(100, 'x')).catch(() => null); n++)
-    await broker.term.execute({
-      type: 'lockQueues',
-      group: `${n}`.padEnd(100, 'x'),
-      clientId: 'c',
-      queues: [{ topic: 'T', queueId: 0 }]
-    })
+    await broker.term.execute(
+      {
+        type: 'lockQueues',
+        group: `${n}`.padEnd(100, 'x'),
+        clientId: 'c',
+        queues: [{ topic: 'T', queueId: 0 }]
+      },
+      CLUSTER
+    )
   const unstored = 'U'.repeat(100)
   t.match(await commit(0, 0, unstored), { code: 1, remark: /memory for tables is full/ })
   await until(() => precedesTopic(broker.store, unstored, 'T'))
@@ -116,8 +121,11 @@ t.test('removed groups leave no expired offsets or locks, and resume where they 
     group,
     offset
   }))
-  await term.execute({ type: 'setOffsets', offsets })
-  await term.execute({ type: 'lockQueues', group: 'Living', clientId: 'c', queues: [queue] })
+  await term.execute({ type: 'setOffsets', offsets }, CLUSTER)
+  await term.execute(
+    { type: 'lockQueues', group: 'Living', clientId: 'c', queues: [queue] },
+    CLUSTER
+  )
   moved.advance(61_000)
   await cleanUp(term, broker)
   t.strictSame(store.tables.groupsOf('T'), ['Living', 'Recent'])
@@ -141,11 +149,11 @@ async function overfull(t: Test, { areEvictable = false } = {}) {
   const settings = areEvictable ? {} : { retryMaxTimes: 3 }
   await Promise.all(
     names.map(name =>
-      broker.term.execute({ type: 'putGroup', group: { ...newGroup(name), ...settings } })
+      broker.term.execute({ type: 'putGroup', group: { ...newGroup(name), ...settings } }, CLUSTER)
     )
   )
   const offsets = names.map(group => ({ group, topic: 'T', queueId: 0, offset: 0 }))
-  await broker.term.execute({ type: 'setOffsets', offsets })
+  await broker.term.execute({ type: 'setOffsets', offsets }, CLUSTER)
   broker.platform.memory.shares.state.track(() => 2 ** 30)
   // Only a large request is certain to measure the share again.
   t.equal((await tables.createTopic('Large', 512)).code, 1)
@@ -195,10 +203,10 @@ t.test('a consumer that waits for memory skips no message', async t => {
 t.test('offsets that fill the whole share admit no further group', async t => {
   const { broker } = await overfull(t)
   const queue = { topic: 'T', queueId: 0 }
-  await broker.term.execute({ type: 'putGroup', group: newGroup('New') })
+  await broker.term.execute({ type: 'putGroup', group: newGroup('New') }, CLUSTER)
   t.ok(broker.groups.memory.admitsOffset({ ...queue, group: 'New' }))
   const offsets = namesOf('Evicted', 8_000).map(group => ({ ...queue, group, offset: 0 }))
-  await broker.term.execute({ type: 'setOffsets', offsets })
+  await broker.term.execute({ type: 'setOffsets', offsets }, CLUSTER)
   t.notOk(broker.groups.memory.admitsOffset({ ...queue, group: 'New' }))
 })
 

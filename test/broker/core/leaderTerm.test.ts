@@ -4,7 +4,7 @@ import { LeaderTerm } from '../../../src/broker/core/leaderTerm.ts'
 import type { Broker } from '../../../src/broker/index.ts'
 import { RequestCode } from '../../../src/protocol/index.ts'
 import { NotLeaderError } from '../../../src/raft/index.ts'
-import type { MessageInput } from '../../../src/store/index.ts'
+import { CLUSTER, type MessageInput } from '../../../src/store/index.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
 import {
   eventually,
@@ -52,27 +52,37 @@ t.test('a term ends everything that was started in it, and writes no more', asyn
   term.onEnd(() => events.push('first'))
   term.onEnd(() => events.push('second'))
   clock.advance(10)
-  t.match(await term.append([message]), { stored: true, positions: { queueOffset: 0 } })
+  t.match(await term.append([message], { payer: CLUSTER }), {
+    stored: true,
+    positions: { queueOffset: 0 }
+  })
   t.equal(term.get(Counter).count, 1)
 
   term.end()
   term.every(10, () => events.push('after the end'))
   t.equal(clock.timers, 0)
-  t.match(await broker.term.append([message]), { stored: true }, 'the store has a leader')
+  t.match(
+    await broker.term.append([message], { payer: CLUSTER }),
+    { stored: true },
+    'the store has a leader'
+  )
   t.strictSame(events, ['early', 'every', 'applied', 'second', 'first'])
   t.type(term.signal.reason, NotLeaderError)
   t.throws(() => term.get(Counter), NotLeaderError)
-  t.equal(term.tryAppend([message]), 'notLeader')
-  await t.rejects(term.append([message]), NotLeaderError)
-  await t.rejects(term.execute({ type: 'deleteTopic', topic: message.topic }), NotLeaderError)
+  t.equal(term.tryAppend([message], { payer: CLUSTER }), 'notLeader')
+  await t.rejects(term.append([message], { payer: CLUSTER }), NotLeaderError)
   await t.rejects(
-    term.executeDeletion({ type: 'deleteTopic', topic: message.topic }, [lost]),
+    term.execute({ type: 'deleteTopic', topic: message.topic }, CLUSTER),
     NotLeaderError
   )
-  await t.rejects(term.barrier(), NotLeaderError)
+  await t.rejects(
+    term.executeDeletion({ type: 'deleteTopic', topic: message.topic }, CLUSTER, [lost]),
+    NotLeaderError
+  )
+  await t.rejects(term.barrier(CLUSTER), NotLeaderError)
   await t.rejects(term.requireFeature('compaction'), NotLeaderError)
   t.equal(term.commitOffset({ group: 'G', topic: message.topic, queueId: 0, offset: 1 }), false)
-  await broker.term.barrier()
+  await broker.term.barrier(CLUSTER)
   t.equal(store.queues.maxOffset(message.topic, 0), 2)
   t.equal(store.losses.of('command'), null)
 })

@@ -48,17 +48,6 @@ t.test('a long attempt id of an ordered pop is not copied into the log', async t
   t.ok(store.raft.log.committedPosition - before < 10 * KB)
 })
 
-t.test('ordered redeliveries wait at the storage quota, and new messages do not', async t => {
-  const { name, client, popper, limit, exhaust } = await team()
-  await client.put(name, 'm')
-  await exhaust()
-  const pop = async () =>
-    (await popper.popped(name, { group: name, order: true, attemptId: 'a' })).length
-  t.same([await pop(), await pop()], [1, 0])
-  await limit({})
-  t.equal(await pop(), 1)
-})
-
 t.test('a repeated acknowledgement of an ordered message writes nothing', async t => {
   const { name, client, popper } = await team()
   for (const body of ['first', 'second']) await client.put(name, body)

@@ -195,7 +195,7 @@ t.test('quotas of one broker', async t => {
       const before = { rejections: rejections(), bytes: storedBy(broker, name) }
       machine.advance(1_000)
       await until(() => rejections() > before.rejections)
-      t.equal(storedBy(broker, name), before.bytes)
+      t.ok(storedBy(broker, name) < before.bytes + KB, 'no message is copied')
       await limit(name, {})
       machine.advance(1_000)
       await until(
@@ -246,7 +246,7 @@ t.test('quotas of one broker', async t => {
       const body = Buffer.from(JSON.stringify({ consumerGroup: name, clientId: 'c', mqSet }))
       return codeOf(client.invoke(RequestCode.LOCK_BATCH_MQ, null, body))
     }
-    t.same([await lock(1), storedBy(broker, name)], [SUCCESS, 0])
+    t.equal(await lock(1), SUCCESS)
     t.same([await lock(30_000), await lock(1)], [FLOW_CONTROL, SUCCESS])
   })
 

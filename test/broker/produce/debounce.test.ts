@@ -46,9 +46,9 @@ t.test('a burst of debounced sends shares one hold of the log', async t => {
   const { term } = broker
   const execute = term.execute.bind(term)
   let commands = 0
-  term.execute = command => {
+  term.execute = (...call) => {
     commands += 1
-    return execute(command)
+    return execute(...call)
   }
   const send = (_: unknown, at: number) => {
     const props = { UNIQ_KEY: `A${at}`, TIMER_DELAY_MS: '3600000' }

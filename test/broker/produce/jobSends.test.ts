@@ -1,9 +1,11 @@
 // tier: fast
 /** Sends with a new deduplication key bypass the handlers, and must still obey all their rules. */
+
 import t, { type Test } from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'
 import { holdLog } from '../../../src/broker/produce/jobs/holdLog.ts'
 import { type RemotingCommand, RequestCode, ResponseCode } from '../../../src/protocol/index.ts'
+import { CLUSTER } from '../../../src/store/index.ts'
 import { thorough } from '../../helpers/needs.ts'
 import { Forking } from '../cluster/forking.ts'
 import { caughtUp } from '../cluster/masterAndSlave.ts'
@@ -57,6 +59,7 @@ class Jobs {
     await holdLog(
       this.#broker.term,
       this.#broker.store,
+      CLUSTER,
       this.#broker.store.lookups.endPosition,
       DAY_MS
     )

@@ -1,4 +1,5 @@
 // tier: fast
+
 import t, { type Test } from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'
 import {
@@ -9,6 +10,7 @@ import {
   ResponseCode,
   SystemTopic
 } from '../../../src/protocol/index.ts'
+import { CLUSTER } from '../../../src/store/index.ts'
 import { FakeLog, FakeNode } from '../../helpers/fakeRaft.ts'
 import { MemoryState } from '../../store/helpers.ts'
 import {
@@ -193,7 +195,7 @@ t.test('a retry is stored if its first attempt would not be delivered', async t 
   t.test('its transaction was rolled back', async t => {
     const call = callOf('7:1', HALF)
     const physicalOffset = Number.parseInt((await call(client)).extFields!['msgId']!.slice(16), 16)
-    await a.broker.term.execute({ type: 'closeTransaction', physicalOffset })
+    await a.broker.term.execute({ type: 'closeTransaction', physicalOffset }, CLUSTER)
     await call(client)
     t.strictSame([queues.maxOffset(SystemTopic.TRANS_HALF, 0), tables.transactions.size], [2, 1])
   })

@@ -1,4 +1,5 @@
 // tier: thorough (a long series of cases)
+
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import t, { type Test } from 'tap'
@@ -12,6 +13,7 @@ import {
   ResponseCode,
   SubscriptionGroupConfig
 } from '../../../src/protocol/index.ts'
+import { CLUSTER } from '../../../src/store/index.ts'
 import { type Settings, serving, startBroker, until } from '../helpers.ts'
 import { PopClient } from '../popClient.ts'
 import { Group } from '../threeMembers.ts'
@@ -234,7 +236,7 @@ t.test('an address that leaves a white list loses its waiting pull', async t => 
   await broker.topics.ensure(newTopic('T', 1))
   const change = (change: AclChange) =>
     broker.access!.change(change, async commands => {
-      for (const command of commands) await broker.term.execute(command)
+      for (const command of commands) await broker.term.execute(command, CLUSTER)
     })
   const list = (addresses: string[]) => change({ type: 'putWhiteAddresses', addresses, file: '' })
   const wait = (user: string | null) =>

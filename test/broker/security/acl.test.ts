@@ -21,7 +21,7 @@ import {
   request,
   signRequest
 } from '../../../src/protocol/index.ts'
-import type { WritableStore } from '../../../src/store/index.ts'
+import { CLUSTER, type WritableStore } from '../../../src/store/index.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
 import { RecordingLogger } from '../../helpers/recordingLogger.ts'
 import { platform } from '../helpers.ts'
@@ -293,7 +293,7 @@ class Member {
 
   change(change: Parameters<AccessControl['change']>[0]): Promise<void> {
     return this.control.change(change, async commands => {
-      for (const command of commands) await this.#term.execute(command)
+      for (const command of commands) await this.#term.execute(command, CLUSTER)
     })
   }
 

@@ -1,4 +1,4 @@
-import { NUMBER_VALUES, ValueMap } from '../../../store/index.ts'
+import { CLUSTER, NUMBER_VALUES, ValueMap } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 
 /** The time of the last complete backup is in the log, so that every leader knows it. */
@@ -8,7 +8,7 @@ const KEY = 'time'
 /** Records a complete backup of everything up to `timeMs`. Rejects as `LeaderTerm.execute`. */
 export async function recordBackup({ store, term }: CoreContext, timeMs: number): Promise<void> {
   // Store time may be ahead of the wall clock.
-  await term.execute(BACKUP.put(KEY, Math.min(timeMs, store.storeClock.wallMs())))
+  await term.execute(BACKUP.put(KEY, Math.min(timeMs, store.storeClock.wallMs())), CLUSTER)
 }
 
 /** Returns the age of the last backup; null if there was none, or if this member does not lead. */

@@ -12,7 +12,7 @@ import {
   response,
   responseTo
 } from '../../../protocol/index.ts'
-import { NUMBER_VALUES, ValueMap } from '../../../store/index.ts'
+import { CLUSTER, NUMBER_VALUES, ValueMap } from '../../../store/index.ts'
 import { advanceGroup } from '../../cluster/registration/clusterGroups.ts'
 import { ownRecord } from '../../cluster/registration/storedGroups.ts'
 import type { DrainStep } from '../../core/drain.ts'
@@ -162,7 +162,7 @@ export class DrainService implements Feature<AdminContext> {
   async #run(term: LeaderTerm, request: RequestOf<'DRAIN_BROKER_GROUP'>): Promise<DrainStatus> {
     const { version, advances = false, discard } = request.header
     // A deposed leader must not copy what its successor has moved.
-    await term.barrier()
+    await term.barrier(CLUSTER)
     this.#applyFence(term)
     await this.#recount(term)
     const round = new Round(this.#broker, term, discard)
@@ -170,12 +170,13 @@ export class DrainService implements Feature<AdminContext> {
     const mayMove = round.version === version && round.state !== 'empty' && isSettled(count)
     const due = this.#steps().filter(({ stage }) => round.isFenced || stage === 'writable')
     if (mayMove && !round.isFenced) await this.#clearCancelled(term)
-    else if (mayMove && discard !== undefined) await term.execute(DISCARDED.put('', discard))
+    else if (mayMove && discard !== undefined)
+      await term.execute(DISCARDED.put('', discard), CLUSTER)
     for (const step of mayMove ? due : []) {
       round.nextStep()
       await step.move?.(round).catch(error => count.problems.push(reasonOf(error)))
     }
-    await term.barrier()
+    await term.barrier(CLUSTER)
     const arrivals = this.#arrivals
     await this.#count(round, due, count)
     if (mayMove && advances && isSettled(count)) await this.#advance(round, arrivals)
@@ -189,7 +190,7 @@ export class DrainService implements Feature<AdminContext> {
 
   async #advance(round: Round, arrivals: number): Promise<void> {
     const { term, state, version } = round
-    await term.barrier()
+    await term.barrier(CLUSTER)
     // Steps count one after the other, and miss a message that passes from one to another.
     if (state === 'fenced' && arrivals !== this.#arrivals) return
     const next = state === 'active' ? 'drained' : state === 'drained' ? 'fenced' : 'empty'
@@ -208,7 +209,7 @@ export class DrainService implements Feature<AdminContext> {
   async #clearCancelled(term: LeaderTerm): Promise<void> {
     const { tables } = this.#broker.store
     for (const values of [COPIED, BROADCAST, FILTERED, DISCARDED])
-      for (const key of [...values.keys(tables)]) await term.execute(values.put(key, null))
+      for (const key of [...values.keys(tables)]) await term.execute(values.put(key, null), CLUSTER)
   }
 
   /** Revokes `empty` if the group has debts again. */
@@ -225,7 +226,7 @@ export class DrainService implements Feature<AdminContext> {
       if (count.debts.length === 0) return
       const { kind, subject } = count.debts[0]!
       broker.logger.warn('LMQ3660: The drain is no longer finished', { kind, subject })
-      await term.execute(UNPUBLISHED.put('', round.version + 1))
+      await term.execute(UNPUBLISHED.put('', round.version + 1), CLUSTER)
       await advanceGroup(term, round.version, 'fenced')
       await this.#publish(round).catch(() => {})
     })
@@ -240,7 +241,7 @@ export class DrainService implements Feature<AdminContext> {
       round.request(name, requestOf(RequestCode.UPDATE_BROKER_GROUP, fields))
     await Promise.any(round.targets.map(send))
     if (UNPUBLISHED.get(this.#broker.store.tables, '') === record.version)
-      await round.term.execute(UNPUBLISHED.put('', null))
+      await round.term.execute(UNPUBLISHED.put('', null), CLUSTER)
   }
 
   async #count(

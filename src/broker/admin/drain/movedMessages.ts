@@ -22,7 +22,13 @@ import {
   storedMessageSize,
   writeStoredMessage
 } from '../../../protocol/index.ts'
-import { jsonValues, MARKERS_TOPIC, type MessageInput, ValueMap } from '../../../store/index.ts'
+import {
+  CLUSTER,
+  jsonValues,
+  MARKERS_TOPIC,
+  type MessageInput,
+  ValueMap
+} from '../../../store/index.ts'
 import { ownRecord, STORED_GROUPS } from '../../cluster/registration/storedGroups.ts'
 import type { Drain } from '../../core/drain.ts'
 import { storeOnce } from '../../core/due/index.ts'
@@ -140,7 +146,7 @@ async function storeMoved(
     else if (topic !== MARKERS_TOPIC && topics.find(topic) === undefined)
       return response(ResponseCode.TOPIC_NOT_EXIST, `it lacks the topic ${topic}`)
   // An earlier attempt may still be in flight.
-  await term.barrier()
+  await term.barrier(CLUSTER)
   if (isFenced(ownRecord(broker).state))
     return response(ResponseCode.SERVICE_NOT_AVAILABLE, 'it is being drained too')
   const key = `${kind}@${source}`
@@ -171,7 +177,7 @@ async function storeMoved(
     const commands = [...outdated, LAST_BATCHES.put(key, [...done, ...ids])]
     const isSet = () => LAST_BATCHES.get(store.tables, key)?.includes(ids[0]!) === true
     const part = ids.flatMap(id => inputs.get(id)!)
-    const outcome = await storeOnce(broker, term, part, { commands, isSet })
+    const outcome = await storeOnce(broker, term, part, { payer: part, commands, isSet })
     if (outcome !== true) return outcome || 'busy'
     done.push(...ids)
     return null

@@ -1,4 +1,5 @@
 import { RequestCode, ResponseCode, requestOf, response } from '../../../protocol/index.ts'
+import { CLUSTER } from '../../../store/index.ts'
 import type { Drain } from '../../core/drain.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { AdminContext } from '../context.ts'
@@ -25,7 +26,7 @@ export function movedOwners(broker: AdminContext): Feature<AdminContext> {
         const known = quotas.storage?.[kind]
         for (const [name, account] of owners)
           if (known?.exists(name) && known.of(name) === undefined) known.claim(name, account)
-        await term.barrier()
+        await term.barrier(CLUSTER)
         return response(ResponseCode.SUCCESS)
       }
     })

@@ -11,6 +11,7 @@ import {
   SystemTopic
 } from '../../../protocol/index.ts'
 import {
+  CLUSTER,
   type Command,
   NUMBER_VALUES,
   numberLists,
@@ -105,7 +106,7 @@ export class QueuedStep implements DrainStep {
         for (const group of groups) await this.#skipFiltered(drain, queue, group)
         const fetched = Math.min(...broadcasting.map(group => this.#fetchedOffset(queue, group)))
         if (broadcasting.length > 0 && fetched > this.#offset(BROADCAST, queue))
-          await drain.term.execute(BROADCAST.put(keyOf(queue), fetched))
+          await drain.term.execute(BROADCAST.put(keyOf(queue), fetched), CLUSTER)
       }
     }
   }
@@ -182,7 +183,7 @@ export class QueuedStep implements DrainStep {
     const first = this.#nextOffset(queue, group)
     const offset = await firstUnfiltered(this.#broker, queue, group, first, () => drain.hasTime())
     if (offset > first)
-      await drain.term.execute(FILTERED.put(`${keyOf(queue)}@${group}`, [from, offset]))
+      await drain.term.execute(FILTERED.put(`${keyOf(queue)}@${group}`, [from, offset]), CLUSTER)
   }
 
   /** Returns the kind of the topic's messages if they move; otherwise null. */
@@ -234,7 +235,7 @@ export class QueuedStep implements DrainStep {
       // Resolves the dead letters here, so that they are listed once.
       if (group !== null)
         commands.unshift({ type: 'commitOffsets', offsets: [{ ...queue, group, offset }] })
-      await Promise.all(commands.map(command => drain.term.execute(command)))
+      await Promise.all(commands.map(command => drain.term.execute(command, CLUSTER)))
     }
   }
 

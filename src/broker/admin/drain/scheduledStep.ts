@@ -7,7 +7,7 @@ import {
   MessageProperty,
   type StoredMessage
 } from '../../../protocol/index.ts'
-import { dropIfHidden, subjectIn, type TimerRef } from '../../../store/index.ts'
+import { CLUSTER, dropIfHidden, subjectIn, type TimerRef } from '../../../store/index.ts'
 import { batchesOf, DEFERRED_UNTIL, type Drain, type DrainStep } from '../../core/drain.ts'
 import { isReplacedRetry, relocatedMarker, unreadableError } from '../../produce/jobs/markers.ts'
 import { readPending, relocatedTimerMessage } from '../../produce/validation/delivery.ts'
@@ -78,6 +78,6 @@ async function moveTimers(
   await copyToDestinations(broker, drain, SCHEDULED, batch, markers)
   await Promise.all([
     service.end(drain.term, read, []),
-    drain.term.execute(drain.moved(SCHEDULED, batch.length))
+    drain.term.execute(drain.moved(SCHEDULED, batch.length), CLUSTER)
   ])
 }

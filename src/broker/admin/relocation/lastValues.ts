@@ -94,11 +94,14 @@ export async function* lastCopies(
     const commands = []
     while (keysToRemove.length > 0)
       commands.push(
-        term.execute({
-          type: 'forgetKeys',
-          topic,
-          keysToRemove: keysToRemove.splice(0, EVICTIONS_MAX)
-        })
+        term.execute(
+          {
+            type: 'forgetKeys',
+            topic,
+            keysToRemove: keysToRemove.splice(0, EVICTIONS_MAX)
+          },
+          { topic }
+        )
       )
     await Promise.all(commands)
   }

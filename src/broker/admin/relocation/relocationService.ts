@@ -105,7 +105,7 @@ export class RelocationService {
 
   /** Appends copies. Duplicates are harmless, so an unknown outcome needs no special handling. */
   async #append(term: LeaderTerm, messages: readonly MessageInput[]): Promise<void> {
-    const outcome = await term.append(messages, { freesSpace: true })
+    const outcome = await term.append(messages, { payer: messages, freesSpace: true })
     if (!outcome.stored) throw new Error(`the log rejected the copies: ${outcome.reason}`)
     await pause(this.#broker.platform.clock, RELOCATION_PAUSE_MS)
   }

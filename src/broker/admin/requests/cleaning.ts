@@ -1,3 +1,4 @@
+import { CLUSTER } from '../../../store/index.ts'
 import type { Handlers } from '../../core/handler.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
 import { success } from './rejections.ts'
@@ -17,7 +18,7 @@ export const storeAdminHandlers: Handlers<MetadataContext> = {
     for (const topic of broker.store.queues.topics()) {
       if (broker.topics.find(topic) !== undefined || broker.topics.isSystem(topic)) continue
       const lost = broker.store.lossesOfTopic(topic)
-      await term.executeDeletion({ type: 'deleteTopic', topic }, lost)
+      await term.executeDeletion({ type: 'deleteTopic', topic }, CLUSTER, lost)
       broker.logger.info('Queues of an unused topic deleted', { topic, by: caller.address })
     }
     return success()

@@ -12,7 +12,7 @@ import {
   SubscriptionGroupConfig,
   SubscriptionGroupWrapper
 } from '../../../protocol/index.ts'
-import { type GroupSettings, POP_MESSAGES_MAX } from '../../../store/index.ts'
+import { CLUSTER, type GroupSettings, mandatory, POP_MESSAGES_MAX } from '../../../store/index.ts'
 import { gatewayValues } from '../../consume/gateways/quotas.ts'
 import { liteGroupOf } from '../../consume/lite/index.ts'
 import { type Commit, canonicalJson, type MetadataKind } from '../../core/clusterMetadata/index.ts'
@@ -174,7 +174,7 @@ export function groupKind(broker: AdminContext): MetadataKind {
     read: name => (isShared(name) ? canonicalJson(groups.find(name)) : null),
     async write(name, value, commit, term) {
       // Pending pops count as use.
-      if (value === null) await term.barrier()
+      if (value === null) await term.barrier(CLUSTER)
       if (value === null && !outlivesDeletion(name, broker))
         return deleteGroup({ term, commit, by: 'another group' }, name, false, broker)
       const group = value === null ? newGroup(name) : (JSON.parse(value) as GroupSettings)
@@ -210,8 +210,11 @@ export async function removeGroup(
   broker: AdminContext
 ): Promise<void> {
   const record = { kind: KIND, key: group, deletes: true }
-  await broker.clusterMetadata.changeWith(term, record, commit =>
-    deleteGroup({ term, commit, by: caller.address }, group, cleanRequested, broker)
+  await broker.clusterMetadata.changeWith(
+    term,
+    record,
+    commit => deleteGroup({ term, commit, by: caller.address }, group, cleanRequested, broker),
+    mandatory(caller)
   )
   await broker.forbidden.remove(term, { group })
 }
@@ -234,7 +237,7 @@ async function deleteGroup(
   const command = { type: 'deleteGroup', group, cleanOffsets } as const
   const changed =
     store.tables.groups.has(group) || (cleanOffsets && store.tables.offsetBytes.of(group) > 0)
-  await term.executeDeletion(command, lost, async () => {
+  await term.executeDeletion(command, { group }, lost, async () => {
     await commit([command])
     return { changed, granted: [] }
   })
@@ -243,7 +246,7 @@ async function deleteGroup(
   // Otherwise the next member of a shared subscription would get all messages since its start.
   const sharedSubscriptions = gatewayValues(SHARED_SUBSCRIPTIONS_NAMESPACE)
   if (sharedSubscriptions.has(broker.store.tables, group))
-    await term.execute(sharedSubscriptions.put(group, null))
+    await term.execute(sharedSubscriptions.put(group, null), CLUSTER)
   await removePreSubscriptions(term, broker.store, (_, waiting) => waiting === group)
   if (broker.config.values.autoDeleteUnusedStats) broker.stats.removeGroup(group)
   if (changed) broker.logger.info('Subscription group deleted', { group, cleanOffsets, by })
@@ -347,7 +350,8 @@ function groupSettingsOf(
 }
 
 async function createDefault(name: string, { term, groups }: AdminContext): Promise<void> {
-  const put = () => term.execute({ type: 'putGroup', group: newGroup(name), ifAbsent: true })
+  const put = () =>
+    term.execute({ type: 'putGroup', group: newGroup(name), ifAbsent: true }, { group: name })
   if (groups.find(name) === undefined) await groups.withCapacity(name, put)
 }
 
@@ -359,7 +363,13 @@ async function putGroup(
 ): Promise<void> {
   const { term } = broker
   const known = broker.groups.find(settings.groupName) !== undefined
-  await broker.clusterMetadata.change(term, KIND, settings.groupName, () => canonicalJson(settings))
+  await broker.clusterMetadata.change(
+    term,
+    KIND,
+    settings.groupName,
+    () => canonicalJson(settings),
+    caller
+  )
   broker.logger.info(known ? 'Subscription group changed' : 'Subscription group created', {
     group: settings.groupName,
     consumeEnable: settings.consumeEnable,

@@ -10,7 +10,7 @@ import {
   UPDATE,
   Version
 } from '../../../protocol/index.ts'
-import type { ConsumerOffset, TopicSettings } from '../../../store/index.ts'
+import { type ConsumerOffset, mandatory, type TopicSettings } from '../../../store/index.ts'
 import { endingBatches, type Reset } from '../../consume/delivery/index.ts'
 import { notifyMembers } from '../../consume/pull/index.ts'
 import { clientOf } from '../../core/caller.ts'
@@ -128,7 +128,10 @@ export const offsetAdminHandlers: Handlers<AdminContext> = {
       if (offsets.length === 0) continue
       await withRecordedMove(term, store, { topic: name, group }, offsets, () =>
         term
-          .execute({ type: 'setOffsets', offsets: endingBatches(store, offsets) })
+          .execute(
+            { type: 'setOffsets', offsets: endingBatches(store, offsets) },
+            mandatory(caller)
+          )
           .then(() => null)
       )
     }

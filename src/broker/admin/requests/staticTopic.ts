@@ -33,7 +33,7 @@ export const updateStaticTopic: Handlers<AdminContext> = {
       const settings = topicSettingsOf(requested, broker, mapping)
       await putTopic(term, settings, caller, broker)
       // Sends that were accepted under the old mapping precede the barrier in the log.
-      await term.barrier()
+      await term.barrier(caller)
       await broker.registration.topicsChanged([topicName])
       return responseTo(request, { endsAreFinal: true })
     } catch (error) {

@@ -195,7 +195,7 @@ export async function putTopic(
     if (isOrderedByKey(present?.attributes) && !isOrderedByKey(settings.attributes))
       for (const group of broker.store.tables.groupsOf(settings.topicName))
         await recordRedelivery(term, broker.store, group)
-    await term.execute({ type: 'putTopic', topic: settings })
+    await term.execute({ type: 'putTopic', topic: settings }, caller)
   })
   broker.logger.info(present === undefined ? 'Topic created' : 'Topic changed', {
     topic: settings.topicName,
@@ -256,10 +256,13 @@ export async function startAtFirstOffsets(
       if (store.tables.consumerOffset(group, topic, queueId) < 0)
         offsets.push({ group, topic, queueId, offset: store.queues.minOffset(topic, queueId) })
   for (let at = 0; at < offsets.length; at += OFFSETS_PER_COMMAND)
-    await term.execute({
-      type: 'commitOffsets',
-      offsets: offsets.slice(at, at + OFFSETS_PER_COMMAND)
-    })
+    await term.execute(
+      {
+        type: 'commitOffsets',
+        offsets: offsets.slice(at, at + OFFSETS_PER_COMMAND)
+      },
+      { topic }
+    )
 }
 
 function sameTopic(a: TopicSettings, b: TopicSettings): boolean {

@@ -16,6 +16,7 @@ import {
   TopicStatsTable,
   topicProblemText
 } from '../../../protocol/index.ts'
+import { CLUSTER, mandatory } from '../../../store/index.ts'
 import { Placements } from '../../cluster/registration/placements.ts'
 import { otherPlacements } from '../../cluster/registration/storedPlacements.ts'
 import { gatewayValues } from '../../consume/gateways/quotas.ts'
@@ -78,7 +79,11 @@ export async function removeTopic(
   await deleteRetryTopics(term, topic, groups, broker)
   const lost = broker.store.lossesOfTopic(topic)
   if (isLiteParent(broker.topics.find(topic))) await broker.lite.clear(term, topic)
-  const { changed } = await term.executeDeletion({ type: 'deleteTopic', topic }, lost)
+  const { changed } = await term.executeDeletion(
+    { type: 'deleteTopic', topic },
+    mandatory({ ...caller, topic }),
+    lost
+  )
   // In-flight messages may have timed out meanwhile and recreated their retry topics.
   await deleteRetryTopics(term, topic, groups, broker)
   await deleteRetained(term, topic, broker)
@@ -102,7 +107,7 @@ async function deleteRetained(
   do {
     const page = await store.tables.diskValues.scan(space, { after, bytes: RETAINED_PAGE_BYTES })
     await Promise.all(
-      page.values.map(({ key }) => term.execute(gatewayValues(space).put(key, null)))
+      page.values.map(({ key }) => term.execute(gatewayValues(space).put(key, null), CLUSTER))
     )
     after = page.last
   } while (after !== undefined)
@@ -124,6 +129,7 @@ async function deleteRetryTopics(
       if (broker.topics.find(name) !== undefined && isOwn(name, group))
         await term.executeDeletion(
           { type: 'deleteTopic', topic: name },
+          { topic },
           broker.store.lossesOfTopic(name)
         )
 }

@@ -109,7 +109,7 @@ export class Aborts implements Feature<ConsumeContext> {
     const isUnconfirmed = (isBroadcast || !changed) && (isOrphan || all.includes('silent'))
     const open = running ?? copies.find(({ state }) => WAITING.includes(state.state))
     if (open !== undefined && (changed || isUnconfirmed))
-      await term.execute(abortsOf(group).put(String(open.copy.physicalOffset), reason))
+      await term.execute(abortsOf(group).put(String(open.copy.physicalOffset), reason), { group })
     return responseTo(request, { changed, isUnconfirmed })
   }
 
@@ -120,7 +120,7 @@ export class Aborts implements Feature<ConsumeContext> {
       const ended: string[] = []
       for (const [key, reason] of [...aborts.entries(tables)])
         if (!(await this.#repeat(group, Number(key), reason))) ended.push(key)
-      await Promise.all(ended.map(key => term.execute(aborts.put(key, null))))
+      await Promise.all(ended.map(key => term.execute(aborts.put(key, null), { group })))
     }
   }
 

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto'
 import { crc32 } from 'node:zlib'
 import { type Clock, Mutex } from '../../../platform/index.ts'
 import { compareText } from '../../../protocol/index.ts'
+import { CLUSTER } from '../../../store/index.ts'
 import type { ClusterMetadata, MetadataRecord } from '../../core/clusterMetadata/index.ts'
 import { Yielder } from '../../core/largeResponses.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
@@ -63,7 +64,7 @@ export class Buckets {
     return this.#mutex.run(async () => {
       while (this.#ids.length < BUCKETS) this.#ids.push(new Set())
       const kinds = [...this.#stale]
-      if (kinds.length > 0) await this.#term.barrier()
+      if (kinds.length > 0) await this.#term.barrier(CLUSTER)
       for (const kind of kinds) {
         this.#stale.delete(kind)
         for (const key of this.#metadata.keysOf(kind)) {

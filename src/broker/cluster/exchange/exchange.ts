@@ -13,6 +13,7 @@ import {
   responseTo,
   supersedes
 } from '../../../protocol/index.ts'
+import { CLUSTER } from '../../../store/index.ts'
 import {
   JOINING,
   type MetadataPeers,
@@ -194,7 +195,7 @@ export class MetadataExchange implements MetadataPeers, PeerHost {
       try {
         await this.#takeOver()
         await beforeServing()
-        await this.term.execute(JOINING.put('', null))
+        await this.term.execute(JOINING.put('', null), CLUSTER)
       } catch (error) {
         this.joinProblem = reasonOf(error)
         return

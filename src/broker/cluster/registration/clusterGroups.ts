@@ -19,6 +19,7 @@ import {
   signed,
   supersedes
 } from '../../../protocol/index.ts'
+import { CLUSTER } from '../../../store/index.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { ClusterContext } from '../context.ts'
@@ -225,14 +226,14 @@ class GroupSync {
     // A store that was restored under another name knows the groups of another installation.
     if (!STORED_GROUPS.has(tables, brokerName))
       for (const name of [...STORED_GROUPS.keys(tables)])
-        await this.#term.execute(STORED_GROUPS.put(name, null))
+        await this.#term.execute(STORED_GROUPS.put(name, null), CLUSTER)
     const own = [brokerName, this.#ownRecord(records.get(brokerName))] as const
     for (const [name, record] of [own, ...records]) {
       const known = STORED_GROUPS.get(tables, name)
       const fits = STORED_GROUPS.size(tables) < RECORDS_MAX && name.length <= NAME_CHARACTERS_MAX
       if (known === undefined && (record.cluster !== clusterName || !fits)) continue
       if (!supersedes(record, known)) continue
-      await this.#term.execute(STORED_GROUPS.put(name, record))
+      await this.#term.execute(STORED_GROUPS.put(name, record), CLUSTER)
       if (record.state !== known?.state)
         logger.info('Broker group recorded', { brokerName: name, state: record.state })
       if (name === brokerName && record.version > 0) registration.tableChanged()

@@ -20,7 +20,7 @@ import {
   topicKindOf,
   topicTypeOf
 } from '../../../protocol/index.ts'
-import type { TopicSettings } from '../../../store/index.ts'
+import { CLUSTER, type TopicSettings } from '../../../store/index.ts'
 import { type MetadataKind, valueKind } from '../../core/clusterMetadata/index.ts'
 import { storedMessages } from '../../core/drain.ts'
 import type { Feature } from '../../core/feature.ts'
@@ -173,10 +173,11 @@ export class Placements {
     // A returning group would take the new topic's messages before it deletes the old one.
     for (const name of isNew ? otherGroups(this.#broker) : [])
       if (DELETIONS.has(store.tables, placementKey(topic, name))) await this.#keep(topic, name)
-    await clusterMetadata.record(this.#term, PLACEMENT, key, old => {
+    const change = (old: string | null) => {
       const text = this.#textOf(topic)
       return text !== old || (isByOperator && text !== null) ? text : undefined
-    })
+    }
+    await clusterMetadata.record(this.#term, PLACEMENT, key, change, { topic })
     if (isByOperator) await clusterMetadata.peers?.pushed()
   }
 
@@ -286,7 +287,7 @@ export class Placements {
     if (fetched === null || fetched <= this.#recordedPosition) return
     if (otherGroups(this.#broker).length === 0) return
     const isIdle = fetched === store.lookups.endPosition
-    await this.#term.execute(COMPARED_POSITION.put('', fetched))
+    await this.#term.execute(COMPARED_POSITION.put('', fetched), CLUSTER)
     // This entry must not cause the next one.
     this.#recordedPosition = isIdle ? store.lookups.endPosition : fetched
   }
@@ -296,7 +297,7 @@ export class Placements {
     const { store, clusterMetadata, config, topics } = this.#broker
     const { brokerName, clusterName, nameServers } = config.settings
     const version = DELETIONS.get(store.tables, key)
-    await this.#term.barrier()
+    await this.#term.barrier(CLUSTER)
     const isInUse = await this.#wasSentTo(topic)
     if (!DELETIONS.has(store.tables, key)) return
     if (topics.find(topic) !== undefined) {

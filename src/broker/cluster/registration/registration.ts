@@ -1,7 +1,7 @@
 import { type Clock, type Logger, reasonOf, type Timer } from '../../../platform/index.ts'
 import { KVTable, RequestCode } from '../../../protocol/index.ts'
 import type { RemotingClient } from '../../../remoting/index.ts'
-import type { Store, TopicSettings } from '../../../store/index.ts'
+import { CLUSTER, type Store, type TopicSettings } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { type NameServerHost, NameServerLink } from './nameServerLink.ts'
@@ -301,12 +301,14 @@ export class Registration {
     for (const name of names) {
       const topic = this.#store.tables.topics.get(name)
       if (topic === undefined || topic.order) continue
-      term.execute({ type: 'putTopic', topic: { ...topic, order: true } }).catch((error: unknown) =>
-        this.#logger.warn('LMQ3016: Failed to mark a topic as ordered', {
-          topic: name,
-          reason: reasonOf(error)
-        })
-      )
+      term
+        .execute({ type: 'putTopic', topic: { ...topic, order: true } }, CLUSTER)
+        .catch((error: unknown) =>
+          this.#logger.warn('LMQ3016: Failed to mark a topic as ordered', {
+            topic: name,
+            reason: reasonOf(error)
+          })
+        )
     }
   }
 }

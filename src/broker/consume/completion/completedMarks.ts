@@ -62,7 +62,7 @@ export class CompletedMarks {
       for (let at = 0; at < keys.length; at += SLICE_MAX) {
         const slice = keys.slice(at, at + SLICE_MAX)
         const obsolete = this.#obsolete(group, slice)
-        await Promise.all(obsolete.map(key => term.execute(marks.put(key, null))))
+        await Promise.all(obsolete.map(key => term.execute(marks.put(key, null), { group })))
         await yielder.step(slice.length)
       }
     }

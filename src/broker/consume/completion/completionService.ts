@@ -20,7 +20,6 @@ import type { Feature } from '../../core/feature.ts'
 import type { Caller, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { originIdOf } from '../../core/originId.ts'
-import { meterCommand, quotaResponse } from '../../core/quotas/index.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import type { SendPath } from '../../produce/send/index.ts'
 import type { ConsumeContext } from '../context.ts'
@@ -117,7 +116,7 @@ export class CompletionService implements Feature<ConsumeContext> {
         const isNew = typeof step !== 'string' && !this.#markers.mayExist(step)
         const lease = isNew ? leaseOf(step, extraInfo) : null
         const ending = lease === null ? [] : leases.ending(lease)
-        const isTaken = isNew && ending.length > 0 && this.#take(step, caller)
+        const isTaken = isNew && ending.length > 0 && this.#mutex.tryLock(step.name)
         completed += isTaken ? '1' : '0'
         if (!isTaken) continue
         const own = inputs.slice(first, first + count)
@@ -138,13 +137,6 @@ export class CompletionService implements Feature<ConsumeContext> {
       for (const { name } of taken) this.#mutex.unlock(name)
     }
     return responseTo(request, { completed })
-  }
-
-  /** Locks and meters a step of a batch. Returns false if it would have to wait, or be rejected. */
-  #take({ name, attemptId }: Step, { account }: Caller): boolean {
-    if (this.#mutex.pending(name) > 0) return false
-    const overQuota = meterCommand(account, name.length + attemptId.length, this.#broker, true)
-    return overQuota === null && this.#mutex.tryLock(name)
   }
 
   #rejection({ consumerGroup: group, topic }: Source): RemotingCommand | null {
@@ -194,15 +186,13 @@ export class CompletionService implements Feature<ConsumeContext> {
     request: RequestOf<'COMPLETE_MESSAGE'>,
     caller: Caller
   ): Promise<RemotingCommand> {
-    const { name, topic, group, attemptId, message } = step
+    const { topic, group, attemptId, message } = step
     const broker = this.#broker
     const { term } = broker
     const { responses } = this.#path
     term.throwIfEnded()
     const found = this.#markers.mayExist(step) ? await this.#markers.find(step) : null
     if (found?.marker) return responseOf(found.marker.body.toString())
-    const overQuota = meterCommand(caller.account, name.length + attemptId.length, broker, true)
-    if (overQuota !== null) return quotaResponse(overQuota)
     const next = new NextMessages(this.#path, broker, request, caller)
     const inputs = await next.inputs()
     if ('remark' in inputs) return responses.rejection(inputs, request.version)
@@ -237,6 +227,7 @@ export class CompletionService implements Feature<ConsumeContext> {
     term: LeaderTerm
   ): Promise<boolean> | RemotingCommand {
     const stored = storeOnce(this.#broker, term, records, {
+      payer: { group: step.group },
       commands: [mark],
       isSet: () =>
         this.#markers.find(step).then(

@@ -156,7 +156,10 @@ export class PopService implements Feature<ConsumeContext> {
   /** POP_MESSAGE (200050) and POP_LITE_MESSAGE (200070). Resolves to null if the pop is held. */
   async #take(pop: PopRequest): Promise<RemotingCommand | null> {
     const usage = this.#broker.quotas.of(pop.account)
-    if (usage !== null && pop.countsAsRead && usage.readWaitMs(flowOf(pop)) > 0) {
+    if (
+      usage !== null &&
+      (pop.countsAsRead ? usage.readWaitMs(flowOf(pop)) : usage.overdraftMs) > 0
+    ) {
       const rejection = await untilReadable(usage, flowOf(pop))
       if (rejection !== null || pop.connection.closed) return rejection
     }

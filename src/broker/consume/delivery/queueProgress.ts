@@ -180,7 +180,7 @@ export async function storeOffsets(reset: Reset, broker: ConsumeContext): Promis
   if (reset.isAtBroker) {
     await broker.resets.put(term, group, topic, offsets)
     broker.holds.wake(topic)
-  } else await term.execute({ type: 'setOffsets', offsets })
+  } else await term.execute({ type: 'setOffsets', offsets }, { group })
   return null
 }
 

@@ -9,9 +9,8 @@ import {
   ResponseCode,
   responseTo
 } from '../../../protocol/index.ts'
-import { type Command, StoreError } from '../../../store/index.ts'
+import { type Command, mandatory, StoreError } from '../../../store/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { chargeCommand, commandRejection } from '../../core/quotas/index.ts'
 import type { SendRejection } from '../../produce/validation/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { gatewayValues, needsExactUsage, sessionCapacity } from './quotas.ts'
@@ -65,8 +64,10 @@ export async function applyChanges(
     }
     const { space, key, version, before, account, plannedLength } = requested
     if (plannedLength !== undefined) {
-      const rejection = commandRejection(account, plannedLength, broker)
-      if (rejection !== null) result.refused.push(rejectionEntry(at, rejection))
+      const rejection = quotas.commandRejection(account, plannedLength)
+      // Concurrent plans must not all rely on the same allowance.
+      if (rejection === null) quotas.of(account)?.usesAllowance(plannedLength)
+      else result.refused.push(rejectionEntry(at, rejection))
       continue
     }
     const changeKey = `${space}\0${key}`
@@ -81,9 +82,9 @@ export async function applyChanges(
         result.refused.push(rejectionEntry(at, TOO_LARGE))
       }
       const attempt = attemptOf(requested, gateway)
-      const execute = (): Promise<unknown> => term.execute(commandOf(requested))
+      const execute = (): Promise<unknown> =>
+        term.execute(commandOf(requested), mandatory({ account }))
       executing.push((attempt ? audit.recordChange(attempt, execute) : execute()).catch(failed))
-      charge(requested, broker)
       changed.set(changeKey, requested.value)
     } else {
       result.conflicts.push({ at, value })
@@ -106,14 +107,6 @@ function versionOf(value: string | undefined): string {
 
 export function commandOf({ space, key, value }: GatewayChange): Command {
   return gatewayValues(space).put(key, value ?? null)
-}
-
-/** Counts an applied change for its account. */
-export function charge(
-  { account, space, key, value = '' }: GatewayChange,
-  broker: Pick<ConsumeContext, 'quotas'>
-): void {
-  chargeCommand(account, space.length + Buffer.byteLength(key) + Buffer.byteLength(value), broker)
 }
 
 /** Describes a change for the audit trail. Returns null if it is not recorded. */

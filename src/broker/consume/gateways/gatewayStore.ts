@@ -42,7 +42,7 @@ import {
   type SendRejection
 } from '../../produce/validation/index.ts'
 import type { ConsumeContext } from '../context.ts'
-import { applyChanges, charge, commandOf, rejectionEntry } from './changes.ts'
+import { applyChanges, commandOf, rejectionEntry } from './changes.ts'
 import { deniedMessages } from './deniedMessages.ts'
 import type { GatewayPops } from './pops.ts'
 import { type GatewayQuotas, sessionCapacity } from './quotas.ts'
@@ -258,7 +258,12 @@ class GatewayRequest {
         commands.push({ type: 'popAcks', acks: located ?? [] })
       }
       commands.push(SEQUENCES.put(gateway, [sequence, ...result.refused.map(({ at }) => at)]))
-      const outcome = storeOnce(broker, term, inputs, { commands, isSet: isStored })
+      const changers = applied.map(({ account, message = -1, key, value = '' }) => ({
+        account: messages[message]?.account || account,
+        weight: 1 + Buffer.byteLength(key) + Buffer.byteLength(value)
+      }))
+      const payer = [...inputs, ...changers]
+      const outcome = storeOnce(broker, term, inputs, { payer, commands, isSet: isStored })
       if (outcome === 'tooLarge' || outcome === 'illegal') {
         if (isTransaction) return rolledBack('the transaction is too large')
         // Retrying the request would not help, and would block all later messages.
@@ -266,12 +271,6 @@ class GatewayRequest {
         return responseTo(RequestCode.GATEWAY_STORE, {}, result)
       }
       if (typeof outcome === 'string') return this.#path.responses.rejected(outcome, Version.V5_0_0)
-      for (const change of applied) {
-        const usage = broker.quotas.of(messages[change.message ?? -1]?.account ?? '')
-        if (usage === null) charge(change, broker)
-        // A retained message is in the log a second time.
-        else broker.quotas.storage?.add(usage, Buffer.byteLength(change.value ?? ''))
-      }
       if (!(await outcome)) return this.#path.responses.rejected('busy', Version.V5_0_0)
     } else {
       // The same message might be judged differently now, so the first attempt's result is

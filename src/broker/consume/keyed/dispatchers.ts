@@ -394,7 +394,8 @@ export class KeyDispatcherPool {
       // leave nothing.
       admitsKeys: () =>
         store.tables.keyed.usage.of(group) < KEYED_LIMITS.slice || this.#limit.admits(group),
-      commit: async change => (await this.#term.execute({ type: 'keyedChange', change })).changed,
+      commit: async change =>
+        (await this.#term.execute({ type: 'keyedChange', change }, { group })).changed,
       withMessage: async (read, use) => {
         const memory = new MemoryReservation(platform.memory.shares.deliveries, owner)
         await memory
@@ -422,7 +423,7 @@ export class KeyDispatcherPool {
     })
     if (copy === null) return
     if ('remark' in copy) throw new Error(`the dead letter was rejected: ${copy.remark}`)
-    const outcome = await this.#term.append([copy.input])
+    const outcome = await this.#term.append([copy.input], { payer: { group } })
     if (!outcome.stored) throw new Error(`the dead letter was not stored: ${outcome.reason}`)
     stats.put(copy.input.topic, copy.input.queueId, 1, storedBytes(copy.input))
     copy.stored()

@@ -56,7 +56,10 @@ export class KeyedRetries {
         if (out?.messages.some(each => each.position === position) !== true) return false
       }
     }
-    await term.execute({ type: 'commitOffsets', offsets: [{ ...queue, offset: offset + 1 }] })
+    await term.execute(
+      { type: 'commitOffsets', offsets: [{ ...queue, offset: offset + 1 }] },
+      { group }
+    )
     return true
   }
 }

@@ -48,7 +48,8 @@ export class StrandedMessages {
     const all = [...STRANDED.entries(tables)].sort(([a], [b]) => Number(a) - Number(b))
     const job: DueJob<Stranded> = {
       messageOf: each => this.#copyOf(each),
-      markOf: items => ({
+      markOf: (items, messages) => ({
+        payer: messages.filter(message => message !== null),
         commands: items.map(([position]) => STRANDED.put(position, null)),
         isSet: () => !STRANDED.has(this.#broker.store.tables, items[0]![0])
       })

@@ -28,7 +28,10 @@ export function ackLiteMessages(mode: LiteMode): Handlers<ConsumeContext> {
       }
       if (count === 0) return response(ResponseCode.SUCCESS)
       stats.acknowledged(group, parent, count)
-      await term.execute({ type: 'lightAcks', acks: { group, queues: [...open.values()] } })
+      await term.execute(
+        { type: 'lightAcks', acks: { group, queues: [...open.values()] } },
+        { group }
+      )
       for (const [topic] of open.values()) mode.acknowledged({ group, topic, queueId: 0 })
       return response(ResponseCode.SUCCESS)
     }

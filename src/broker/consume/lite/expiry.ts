@@ -1,7 +1,7 @@
 import { type Clock, pause, reasonOf } from '../../../platform/index.ts'
 import { liteTopicOf } from '../../../protocol/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
-import { hasClients, type LightQueue, type Loss } from '../../../store/index.ts'
+import { CLUSTER, hasClients, type LightQueue, type Loss } from '../../../store/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { ConsumeContext } from '../context.ts'
 import { liteGroupOf } from './liteGroup.ts'
@@ -79,7 +79,7 @@ export class LiteExpiry {
       if (drops.length === 0) return
       const dropped = drops
       drops = []
-      await term.executeDeletion({ type: 'lightDrop', drops: dropped }, lost.splice(0))
+      await term.executeDeletion({ type: 'lightDrop', drops: dropped }, CLUSTER, lost.splice(0))
       this.#broker.logger.info('Lite topics removed', { count: dropped.length })
     }
     for (const queue of store.tables.light.all()) {

@@ -143,7 +143,7 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
     const visibleMs = store.raft.timeMs()
     if (failed?.offset !== at.offset || failed.visibleMs! <= visibleMs) return false
     const change = { ...at, popTime: order!.popTime, visibleMs }
-    const { changed } = await term.execute({ type: 'popOrderChange', change })
+    const { changed } = await term.execute({ type: 'popOrderChange', change }, change)
     this.freed(at)
     return changed
   }

@@ -79,7 +79,7 @@ export class LiteService implements LightUse {
     const names = Array.from(queuesOf(store, parent), ({ name }) => name)
     for (let at = 0; at < names.length; at += CLEARED_AT_ONCE) {
       const drops = names.slice(at, at + CLEARED_AT_ONCE).map(name => ({ name, maxOffset: null }))
-      await term.execute({ type: 'lightDrop', drops })
+      await term.execute({ type: 'lightDrop', drops }, { topic: parent })
     }
   }
 

@@ -140,7 +140,10 @@ export async function resetLite(reset: Reset, broker: Needs): Promise<void> {
   await resetStart(reset, store)
   const offsets: ConsumerOffset[] = []
   const flush = () =>
-    term.execute({ type: 'setOffsets', offsets: endingBatches(store, offsets.splice(0)) })
+    term.execute(
+      { type: 'setOffsets', offsets: endingBatches(store, offsets.splice(0)) },
+      { group }
+    )
   const yielder = new Yielder(platform.clock)
   await eachQueue(reset.topic.topicName, group, yielder, broker, async ({ name: topic }) => {
     const offset =
@@ -166,11 +169,14 @@ export async function cloneLite(
 ): Promise<void> {
   const { store, platform, groups } = broker
   const position = startPosition(store, parent, from)
-  await term.execute(LITE_STARTS.put(group, [parent, position]))
+  await term.execute(LITE_STARTS.put(group, [parent, position]), { group })
   const readsAll = liteGroupOf(groups.find(group))?.isWildcard === true
   const offsets: ConsumerOffset[] = []
   const flush = () =>
-    term.execute({ type: 'setOffsets', offsets: endingBatches(store, offsets.splice(0)) })
+    term.execute(
+      { type: 'setOffsets', offsets: endingBatches(store, offsets.splice(0)) },
+      { group }
+    )
   const yielder = new Yielder(platform.clock)
   for (const queue of queuesOf(store, parent)) {
     const topic = queue.name
@@ -196,7 +202,7 @@ async function resetStart(
     timestamp < 0 ? end : await positionAt(store, parent, timestamp),
     force ? end : startPosition(store, parent, group)
   )
-  await term.execute(LITE_STARTS.put(group, [parent, position]))
+  await term.execute(LITE_STARTS.put(group, [parent, position]), { group })
 }
 
 function startPosition({ tables }: Store, parent: string, group: string): number {

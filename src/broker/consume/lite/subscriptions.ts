@@ -172,7 +172,7 @@ export class LiteSubscriptions {
     const exclusive = lite.isExclusive && action === 'PARTIAL_ADD'
     const subscribe = { group, clientId, add, remove, exclusive, offsets }
     await this.#limit.reserving(add.length, () =>
-      term.execute({ type: 'lightSubscribe', subscribe })
+      term.execute({ type: 'lightSubscribe', subscribe }, { group })
     )
     if (add.length + offsets.length > 0) this.#subscribers().search(group, clientId)
     return null
@@ -239,7 +239,7 @@ export class LiteSubscriptions {
     for (let at = 0; at < names.length; at += REMOVED_AT_ONCE) {
       const remove = names.slice(at, at + REMOVED_AT_ONCE)
       const subscribe = { group, clientId, add: [], remove, exclusive: false, offsets: [] }
-      await term.execute({ type: 'lightSubscribe', subscribe })
+      await term.execute({ type: 'lightSubscribe', subscribe }, { group })
     }
     // Other clients receive its remaining messages.
     for (const name of names) {

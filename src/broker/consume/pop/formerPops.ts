@@ -55,7 +55,7 @@ export class PopReplayer {
     const last = own.filter(batch => batch.popTime === popTime)
     if (last.length === 0) return null
     // The client may have released the messages just before retrying the attempt.
-    await this.#inFlight.awaitApplied()
+    await this.#inFlight.awaitApplied({ group: pop.group })
     const dueMs = this.#broker.store.storeClock.wallMs() + pop.invisibleMs * REMAINING_FRACTION_MIN
     // The response renews a worker's lease in the leader's memory.
     const lasts = (batch: PopCheckpoint): boolean =>
@@ -70,13 +70,13 @@ export class PopReplayer {
     return taken.queues.length === 0 ? null : taken
   }
 
-  async #batchesOf({ attempt, leases }: PopRequest): Promise<readonly PopCheckpoint[]> {
+  async #batchesOf({ attempt, leases, group }: PopRequest): Promise<readonly PopCheckpoint[]> {
     const { platform, store, term } = this.#broker
     if (platform.clock.monotonicMs() > this.#untilMs) this.#attempts.clear()
     if (attempt === undefined) return []
     if (!leases) return this.#attempts.get(attempt) ?? []
     // The first request may still be waiting for its commit.
-    await term.barrier()
+    await term.barrier({ group })
     return [...store.tables.pops.all()].filter(batch => batch.attempt === attempt)
   }
 

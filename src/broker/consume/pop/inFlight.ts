@@ -2,6 +2,7 @@ import { pushTo } from '../../../platform/index.ts'
 import type { Failure } from '../../../protocol/index.ts'
 import type {
   JobDestination,
+  Payer,
   PopAck,
   PopChange,
   PopCheckpoint,
@@ -49,12 +50,12 @@ export class InFlight {
   }
 
   /** Resolves when all earlier requests are applied. Rejects like `LeaderTerm.execute`. */
-  async awaitApplied(): Promise<void> {
+  async awaitApplied(payer: Payer): Promise<void> {
     const uncertain = this.#uncertain
     if (this.#pending === 0 && uncertain === null) return
     // `#flush` proposes the waiting acknowledgements meanwhile, so the barrier shares their entry.
     await Promise.resolve()
-    await this.#term.barrier()
+    await this.#term.barrier(payer)
     if (this.#uncertain === uncertain) this.#uncertain = null
   }
 
@@ -207,7 +208,7 @@ export class InFlight {
     count(1)
     this.#changes += 1
     try {
-      return (await this.track(this.#term.execute({ type: 'popChange', change }))).changed
+      return (await this.track(this.#term.execute({ type: 'popChange', change }, change))).changed
     } finally {
       count(-1)
     }
@@ -238,7 +239,7 @@ export class InFlight {
       this.#acks = []
       this.#flushing = null
       const uncertain = this.#uncertain
-      await Promise.all(ackCommands(acks).map(command => this.#term.execute(command)))
+      await Promise.all(ackCommands(acks).map(command => this.#term.execute(command, command.acks)))
       if (this.#uncertain === uncertain) this.#uncertain = null
     } catch (error) {
       this.#uncertain = {}

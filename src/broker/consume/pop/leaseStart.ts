@@ -53,7 +53,7 @@ export class LeaseStart {
     const filter = [pop.expressionType ?? 'TAG', pop.subscription ?? '*'] as const
     const before = leasedGroups.filterOf(tables, topic, group)
     if (before === undefined && hasConsumed) await recordRedelivery(term, store, group)
-    if (before?.join() !== filter.join()) await leasedGroups.put(term, topic, group, filter)
+    if (before?.join() !== filter.join()) await leasedGroups.put(term, pop, filter)
   }
 
   /** Returns whether consumers without leases read the topic in this group. */

@@ -59,7 +59,7 @@ export class LightBatch {
     const popTime = this.#popTime
     const invisibleMs = store.raft.timeMs() + this.#pop.invisibleMs - popTime
     const takes = { group, popTime, invisibleMs, attemptId, queues: this.#queues }
-    this.#isFullyApplied = await this.#positions.propose(this.#reserved, {
+    this.#isFullyApplied = await this.#positions.propose(this.#reserved, takes, {
       type: 'lightTakes',
       takes
     })

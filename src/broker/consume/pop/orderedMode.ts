@@ -124,7 +124,7 @@ export class OrderedMode extends PopMode implements DeliveryMode {
     )
       return null
     const ackCommand = { group, topic, queueId, popTime, offsets }
-    await term.execute({ type: 'popOrderAck', ack: ackCommand })
+    await term.execute({ type: 'popOrderAck', ack: ackCommand }, ackCommand)
     this.acknowledged(ack)
     return null
   }
@@ -153,7 +153,7 @@ export class OrderedMode extends PopMode implements DeliveryMode {
       visibleMs,
       ...this.suspension(requested)
     }
-    await term.execute({ type: 'popOrderChange', change })
+    await term.execute({ type: 'popOrderChange', change }, change)
     // The queue may be free earlier than waiting pops know.
     this.freed(queue)
     return changedResponse(handle, popTime, store.storeClock.wallMs() + invisibleMs)

@@ -1,7 +1,6 @@
 import { boundedFailure, type JobOutcome, retryTopic, TopicPerm } from '../../../protocol/index.ts'
 import type { JobDestination } from '../../../store/index.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
-import { chargeCommand, meterCommand } from '../../core/quotas/index.ts'
 import { leasedGroups } from '../../metadata/groups/index.ts'
 import { FailedMessages, retryDelayLevel } from '../../produce/failed/index.ts'
 import { recordFailure } from '../../produce/jobs/traceMarkers.ts'
@@ -49,8 +48,9 @@ export async function endLeases(
     const isDead = !isUncounted && FailedMessages.isDead(attempts)
     const delayMs = isDead ? 0 : delayOf(broker, outcome)
     const destination = isDead ? 'deadLetter' : destinationOf(broker, limit, pop, outcome, delayMs)
-    const failure = isUncounted ? undefined : failureOf(broker, pop, outcome)
-    if (isUncounted) chargeCommand(pop.account, offsets.length * topic.length, broker)
+    const failure = isUncounted
+      ? undefined
+      : boundedFailure(outcome.reason || 'without a reason', outcome.stack)
     const positions = outcome.positions.filter((_, at) =>
       inFlight.holding(lease, offsets[at] ?? -1)
     )
@@ -97,11 +97,4 @@ function destinationOf(
     config.settings.permission & (topics.find(retryTopic(group))?.perm ?? TopicPerm.write)
   if ((perm & TopicPerm.write) === 0 || kind === 'RELEASED') return 'queue'
   return kind === 'RETRY' && delayMs <= SHORT_BACKOFF_MS && limit.admits(group) ? 'queue' : copy
-}
-
-/** Returns the failure to record with each job, without its stack if over the quota. */
-function failureOf(broker: ConsumeContext, { account }: PopRequest, outcome: JobOutcome) {
-  const failure = boundedFailure(outcome.reason || 'without a reason', outcome.stack)
-  const bytes = outcome.offsets.length * (failure.reason.length + failure.stack.length)
-  return meterCommand(account, bytes, broker, true) === null ? failure : { ...failure, stack: '' }
 }

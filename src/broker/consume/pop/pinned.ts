@@ -41,7 +41,7 @@ export function pinnedPops(broker: CoreContext): PinnedMessages {
 
 /** A message that cannot be read now stays where it is. */
 async function* copiesBefore(
-  { store, storeHost }: CoreContext,
+  { store, storeHost, quotas }: CoreContext,
   term: LeaderTerm,
   before: number
 ): AsyncGenerator<MessageInput> {
@@ -63,11 +63,13 @@ async function* copiesBefore(
     if (stored !== null && !isObsolete) {
       for (const marker of await stepMarkersOf(store, stored, checkpoint.group))
         yield copyForTopic(marker, MARKERS_TOPIC, 0, storeHost)
-      yield relocatedCopy(stored, checkpoint, storeHost)
+      // The consumer keeps the message in the log, not its sender.
+      const account = quotas.storage?.groups.of(checkpoint.group)
+      yield { ...relocatedCopy(stored, checkpoint, storeHost), account }
     } else if (isObsolete) {
       const { group, topic, queueId, startOffset, popTime } = checkpoint
       const ack = { group, topic, queueId, startOffset, popTime, offsets: [offset] }
-      await term.execute({ type: 'popAcks', acks: [ack] })
+      await term.execute({ type: 'popAcks', acks: [ack] }, ack)
     }
   }
 }

@@ -18,7 +18,6 @@ import {
   type TopicSettings
 } from '../../../store/index.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
-import { meterCommand } from '../../core/quotas/index.ts'
 import { isPulled } from '../../metadata/clients/pullers.ts'
 import type { OffsetMove } from '../../metadata/groups/index.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
@@ -292,7 +291,7 @@ export class PopReader {
     if (this.#isBlocked(pop, taken, queue)) return false
     if (pop.leases && isPulled(this.#broker, queue)) return false
     const lacksMemory = taken.isOrdered && !this.#broker.groups.memory.admitsOrder(queue)
-    if (lacksMemory || this.#isLimited(queue) || !this.#meterRedelivery(pop, taken, queue)) {
+    if (lacksMemory || this.#isLimited(queue)) {
       taken.limited = true
       return false
     }
@@ -316,17 +315,6 @@ export class PopReader {
     if (unblockAtMs <= this.#broker.store.raft.timeMs()) return false
     taken.unblockAtMs = Math.min(taken.unblockAtMs, unblockAtMs)
     return true
-  }
-
-  /**
-   * Returns false if the account has no storage left for an ordered redelivery. Each writes a
-   * command, and a client can repeat them at will, without a retry that would count as stored.
-   */
-  #meterRedelivery({ account }: PopRequest, taken: PopResult, queue: PopQueueRef): boolean {
-    if (!taken.isOrdered || account === '') return true
-    const order = this.#broker.store.tables.popOrder(queue)
-    if (order === undefined || order.messages.every(each => each.acknowledged)) return true
-    return meterCommand(account, queue.group.length + queue.topic.length, this.#broker) === null
   }
 
   #isLimited(queue: PopQueueRef): boolean {
@@ -509,7 +497,7 @@ export class PopReader {
     command: Command
   ): Promise<boolean> | null {
     if (!this.#mayPropose(taken)) return null
-    return this.#positions.propose([this.#positions.reserve(queue, next)], command)
+    return this.#positions.propose([this.#positions.reserve(queue, next)], queue, command)
   }
 
   #mayPropose(taken: PopResult): boolean {

@@ -1,6 +1,8 @@
 import { type Clock, KeyedMutex, pause } from '../../../platform/index.ts'
 import {
+  CLUSTER,
   type Command,
+  type Payer,
   type PopQueueRef,
   popQueueName,
   type Store,
@@ -77,9 +79,9 @@ export class PopPositions {
    * applied as proposed. Rejects like `LeaderTerm.execute`; until its outcome is known, pops
    * continue from the positions.
    */
-  async propose(positions: readonly Position[], command: Command): Promise<boolean> {
+  async propose(positions: readonly Position[], payer: Payer, command: Command): Promise<boolean> {
     try {
-      const { changed } = await this.term.execute(command)
+      const { changed } = await this.term.execute(command, payer)
       this.#completed(positions)
       return changed
     } catch (error) {
@@ -102,7 +104,7 @@ export class PopPositions {
   async #resolveUnknown(positions: readonly Position[]): Promise<void> {
     while (this.term.isActive) {
       try {
-        await this.term.barrier()
+        await this.term.barrier(CLUSTER)
         break
       } catch (error) {
         if (error instanceof StoreError && error.reason === 'stopped') break

@@ -9,6 +9,7 @@ import {
 } from '../../../protocol/index.ts'
 import {
   type BucketWait,
+  CLUSTER,
   type Command,
   type ConsumerOffset,
   dropIfHidden,
@@ -186,7 +187,7 @@ export class Revival {
     try {
       // No request can change a job that is on its way to a copy.
       if (due.some(({ destination = 'queue' }) => destination === 'queue'))
-        await this.#inFlight.awaitApplied()
+        await this.#inFlight.awaitApplied(CLUSTER)
       signal.throwIfAborted()
       popped = due
         .toSorted(inLogOrder)
@@ -262,6 +263,7 @@ export class Revival {
     const commands: Command[] = offsets.length > 0 ? [{ type: 'commitOffsets', offsets }] : []
     const { checkpoint, offset } = popped[0]!
     return {
+      payer: acks,
       commands: [...commands, { type: 'popAcks', acks }],
       isSet: () => tables.pops.find(checkpoint)?.has(offset) !== true
     }

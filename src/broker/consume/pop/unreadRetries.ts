@@ -116,6 +116,7 @@ export class UnreadRetries {
       const isLeft = original !== null && !dropIfHidden(store, subjectIn(original, queue.group))
       const message = isLeft ? await move.copyOf(original) : null
       const stored = storeOnce(this.#broker, this.#term, message === null ? [] : [message], {
+        payer: queue,
         commands: [{ type: 'commitOffsets', offsets: [{ ...queue, offset: offset + 1 }] }],
         isSet: () => store.queues.nextOffset(queue) > offset
       })

@@ -2,7 +2,6 @@ import { getOrInsert } from '../../../platform/index.ts'
 import { getPhysicalOffset, getStoreTimestamp } from '../../../protocol/index.ts'
 import { hiddenReason, type PopCheckpoint, subjectIn } from '../../../store/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { meterCommand } from '../../core/quotas/index.ts'
 import { abortFailure, leasedGroups } from '../../metadata/groups/index.ts'
 import { isReplacedRetry } from '../../produce/jobs/markers.ts'
 import type { ConsumeContext } from '../context.ts'
@@ -65,8 +64,6 @@ export class WaitingJobs {
 
   /** Leases jobs for a pop that has taken nothing yet, until it is full. */
   async take(pop: PopRequest, taken: PopResult): Promise<void> {
-    // A worker could return its jobs for ever, without a copy that would count as stored.
-    taken.limited ||= meterCommand(pop.account, 0, this.#broker, true) !== null
     if (taken.limited) return
     const read: Leased[] = []
     taken.busy ||= this.#broker.store.isFullOfCommands

@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib'
 import { isSystemGroup, PullSysFlag } from '../../../protocol/index.ts'
 import type { MemberStatus } from '../../../raft/index.ts'
-import { isApplied, numberLists, ValueMap } from '../../../store/index.ts'
+import { CLUSTER, isApplied, numberLists, ValueMap } from '../../../store/index.ts'
 import { followerBrokerId } from '../../config/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { hasDenseFork } from '../../metadata/offsets/index.ts'
@@ -88,7 +88,7 @@ export class FollowerReads {
       if (plan !== null) store.raft.expediteCommitNotices()
       const command = PLAN.put(KEY, plan)
       if (isApplied(store.tables, command)) return
-      await term.execute(command)
+      await term.execute(command, CLUSTER)
       if (plan === null) logger.info('Consumers pull from the leader again')
       else logger.info('Consumers pull from followers', { brokerIds: plan.slice(1).join(' ') })
     }

@@ -269,7 +269,7 @@ export class PullPath {
     }
     const reset = this.#broker.resets.find(pull.group, pull.topic, pull.queueId)
     if (reset !== null && this.#isReset(pull, reset)) return
-    if (first && !pull.wasSlowed) this.#commit(pull)
+    if (first && !pull.wasSlowed && usage?.mayOverdraw('command', 0) !== false) this.#commit(pull)
     if (this.#redirectAfterFork(pull, first) || pull.connection.closed) return
     if (this.#redirectIfUnread(pull)) return
     if (usage !== null && !pull.wasSlowed && usage.readWaitMs(flowOf(pull)) > 0) {

@@ -107,13 +107,13 @@ async function storeCopy(copy: Copy, broker: ConsumeContext): Promise<void> {
     lmqNamesAt:
       lightQueue === undefined ? -1 : properties.lastIndexOf(DISPATCH_NAME) + DISPATCH_NAME.length
   }
-  const outcome = await term.append([message])
+  const outcome = await term.append([message], { payer: { group } })
   if (!outcome.stored) throw new Error(`the copy was not stored: ${outcome.reason}`)
   stats.put(retry, queueId, 1, storedBytes(message))
   if (lightQueue === undefined) return
   // The group reads the copy from its lite topic. In the retry topic it would count as lag.
   const offsets = [{ group, topic: retry, queueId, offset: store.queues.maxOffset(retry, queueId) }]
-  await term.execute({ type: 'commitOffsets', offsets })
+  await term.execute({ type: 'commitOffsets', offsets }, { group })
 }
 
 /** Resolves to the queue of the original message; 0 if that message or queue no longer exists. */
@@ -143,5 +143,5 @@ async function ensureQueues(
   const present = await broker.topics.ensure(newTopic(name, queues))
   if (queues <= present.readQueueNums) return
   const topic = { ...present, readQueueNums: queues, writeQueueNums: queues }
-  await term.execute({ type: 'putTopic', topic })
+  await term.execute({ type: 'putTopic', topic }, { topic: name })
 }

@@ -17,7 +17,7 @@ import {
   TopicPerm,
   Version
 } from '../../../protocol/index.ts'
-import { DeliveryPool, StoreError } from '../../../store/index.ts'
+import { CLUSTER, DeliveryPool, StoreError } from '../../../store/index.ts'
 import { type Caller, clientOf } from '../../core/caller.ts'
 import { awaitsDeletion, deletedTopicOf } from '../../core/deletedTopics.ts'
 import type { Handlers } from '../../core/handler.ts'
@@ -202,7 +202,7 @@ async function putBack(
     awaitsDeletion(broker.store, back.bytes)
   if (copy === null || isDeleted) return response(ResponseCode.SUCCESS)
   if ('remark' in copy) return response(copy.code, copy.remark)
-  const result = term.tryAppend([copy.input])
+  const result = term.tryAppend([copy.input], { payer: { group: groupName } })
   if (result === 'notLeader') throw term.notLeader()
   if (typeof result === 'string')
     return response(
@@ -224,7 +224,7 @@ async function putBack(
 async function untilApplied(term: LeaderTerm, { platform }: ConsumeContext): Promise<void> {
   for (;;) {
     try {
-      return await term.barrier()
+      return await term.barrier(CLUSTER)
     } catch (error) {
       if (!(error instanceof StoreError)) throw error
       await pause(platform.clock, OUTCOME_POLL_MS)

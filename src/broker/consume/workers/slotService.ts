@@ -7,11 +7,11 @@ import {
   responseTo,
   WORKER_BATCH_MAX
 } from '../../../protocol/index.ts'
-import { FLAG_VALUES, QuotaUsage, ValueMap } from '../../../store/index.ts'
+import { FLAG_VALUES, mandatory, QuotaUsage, ValueMap } from '../../../store/index.ts'
 import type { Caller, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
-import { meterCommand, quotaResponse } from '../../core/quotas/index.ts'
+import { quotaResponse } from '../../core/quotas/index.ts'
 import { shortName } from '../../core/shortName.ts'
 import type { ConsumeContext } from '../context.ts'
 import { tenantOf } from './team.ts'
@@ -117,7 +117,7 @@ export class SlotService {
     let member = this.#groups.get(name)?.members.get(key)
     if (member === undefined) {
       // Joining and leaving are written to the log.
-      const overQuota = meterCommand(caller.account, 2 * key.length, this.#broker)
+      const overQuota = this.#broker.quotas.commandRejection(caller.account, 2 * key.length)
       if (overQuota !== null) return quotaResponse(overQuota)
       const team = tenantOf(name, caller)
       if (!this.#limit.admits(team))
@@ -131,7 +131,8 @@ export class SlotService {
     const isGrantInFlight = lastGrant?.sequence === (header.pending ?? null)
     member.sequence = sequence
     member.held = held + (isGrantInFlight ? lastGrant!.count : 0)
-    if (!HOLDERS.has(store.tables, key)) await term.execute(HOLDERS.put(key, true))
+    if (!HOLDERS.has(store.tables, key))
+      await term.execute(HOLDERS.put(key, true), mandatory(caller))
     const group = this.#groups.get(name)
     if (group?.members.get(key) !== member) return granted(0)
     serve(group)
@@ -164,7 +165,7 @@ export class SlotService {
     this.#usage.remove(member.team)
     if (group.members.size === 0) this.#groups.delete(name)
     // If this fails, the next leader waits one lease for the member.
-    term.execute(HOLDERS.put(key, null)).catch(() => {})
+    term.execute(HOLDERS.put(key, null), { group: name }).catch(() => {})
     serve(group)
   }
 

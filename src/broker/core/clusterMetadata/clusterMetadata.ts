@@ -5,7 +5,14 @@ import {
   type Platform
 } from '../../../platform/index.ts'
 import { isNewerRecord, isValidVersion, nextVersion } from '../../../protocol/index.ts'
-import { FLAG_VALUES, NUMBER_VALUES, type Store, ValueMap } from '../../../store/index.ts'
+import {
+  CLUSTER,
+  FLAG_VALUES,
+  NUMBER_VALUES,
+  type Payer,
+  type Store,
+  ValueMap
+} from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
 import type { LeaderTerm } from '../leaderTerm.ts'
 import { STATE_FULL } from '../limits/index.ts'
@@ -148,19 +155,31 @@ export class ClusterMetadata {
   }
 
   /** Gives a key a new value and version, unless `change` returns undefined. */
-  record(term: LeaderTerm, kind: string, key: string, change: Change): Promise<void> {
+  record(
+    term: LeaderTerm,
+    kind: string,
+    key: string,
+    change: Change,
+    payer: Payer = CLUSTER
+  ): Promise<void> {
     const of = this.kinds.get(kind)!
     return this.#mutex.run(`${kind} ${key}`, async () => {
       term.throwIfEnded()
       const value = change(of.read(key))
       if (value !== undefined)
-        await of.write(key, value, this.#ownCommit(term, kind, key, value === null), term)
+        await of.write(key, value, this.#ownCommit(term, kind, key, value === null, payer), term)
     })
   }
 
   /** Like `record`, for an operator: also waits briefly until the other groups have the change. */
-  async change(term: LeaderTerm, kind: string, key: string, change: Change): Promise<void> {
-    await this.record(term, kind, key, change)
+  async change(
+    term: LeaderTerm,
+    kind: string,
+    key: string,
+    change: Change,
+    payer: Payer = CLUSTER
+  ): Promise<void> {
+    await this.record(term, kind, key, change, payer)
     await this.peers?.pushed()
   }
 
@@ -168,9 +187,12 @@ export class ClusterMetadata {
   async changeWith(
     term: LeaderTerm,
     { kind, key, deletes }: { kind: string; key: string; deletes: boolean },
-    write: (commit: Commit) => Promise<void>
+    write: (commit: Commit) => Promise<void>,
+    payer: Payer = CLUSTER
   ): Promise<void> {
-    await this.#mutex.run(`${kind} ${key}`, () => write(this.#ownCommit(term, kind, key, deletes)))
+    await this.#mutex.run(`${kind} ${key}`, () =>
+      write(this.#ownCommit(term, kind, key, deletes, payer))
+    )
     await this.peers?.pushed()
   }
 
@@ -211,7 +233,7 @@ export class ClusterMetadata {
   async raiseHorizon(term: LeaderTerm, kind: string, version: number): Promise<void> {
     if (version <= (HORIZONS.get(this.#broker.store.tables, kind) ?? 0)) return
     this.#saw(term, version)
-    await term.execute(HORIZONS.put(kind, version))
+    await term.execute(HORIZONS.put(kind, version), CLUSTER)
   }
 
   /** Drops the oldest tombstones beyond the budget. All groups have those up to `sharedVersion`. */
@@ -233,7 +255,7 @@ export class ClusterMetadata {
       await forEachConcurrently(dropped, ({ key, version }) =>
         this.#mutex.run(`${kind} ${key}`, async () => {
           if (this.versionOf(kind, key)?.version !== version) return
-          await term.execute(versions.put(key, null))
+          await term.execute(versions.put(key, null), CLUSTER)
           this.peers?.changed(kind, key, false)
         })
       )
@@ -253,13 +275,19 @@ export class ClusterMetadata {
     this.#saw(term, version.version)
     const stamp = versionsOf(kind).put(key, { ...version, isDeleted: value === null })
     const commit: Commit = async commands => {
-      await this.#commit(term, kind, stamp, commands)
+      await this.#commit(term, kind, stamp, CLUSTER, commands)
       this.peers?.changed(kind, key, false)
     }
     await (value === of.read(key) ? commit([]) : of.write(key, value, commit, term))
   }
 
-  #ownCommit(term: LeaderTerm, kind: string, key: string, isDeleted: boolean): Commit {
+  #ownCommit(
+    term: LeaderTerm,
+    kind: string,
+    key: string,
+    isDeleted: boolean,
+    payer: Payer
+  ): Commit {
     const { store, config } = this.#broker
     return async commands => {
       const version = nextVersion(this.highestVersion(term), store.storeClock.wallMs())
@@ -269,7 +297,7 @@ export class ClusterMetadata {
       const isKept = !isDeleted || (isNeeded && isName)
       const origin = config.settings.brokerName
       const stamp = versionsOf(kind).put(key, isKept ? { version, origin, isDeleted } : null)
-      await this.#commit(term, kind, stamp, commands)
+      await this.#commit(term, kind, stamp, payer, commands)
       this.peers?.changed(kind, key, true)
     }
   }

@@ -4,6 +4,8 @@ import {
   type AppendRejection,
   type Command,
   type MessageInput,
+  mandatory,
+  type Payer,
   StoreError
 } from '../../../store/index.ts'
 import type { CoreContext } from '../context.ts'
@@ -21,6 +23,7 @@ const OUTCOME_POLL_MS = 100
 
 /** Records in the log that a unit of work is done. */
 export interface Mark {
+  readonly payer: Payer
   readonly commands: readonly Command[]
   /** Returns whether the log has applied the commands. */
   readonly isSet: () => boolean | Promise<boolean>
@@ -85,7 +88,11 @@ function append(
   // The logical queue has moved since the message was built. A later attempt sends it there.
   if (messages.some(({ topic, queueId }) => broker.topics.isQueueClosed(topic, queueId)))
     return 'busy'
-  const result = term.tryAppend(messages, { commands: mark.commands, freesSpace: options.moves })
+  const result = term.tryAppend(messages, {
+    payer: mark.payer,
+    commands: mark.commands,
+    freesSpace: options.moves
+  })
   return typeof result === 'string'
     ? result
     : awaitOutcome(broker, term, messages, mark, options, result)
@@ -118,9 +125,11 @@ async function awaitOutcome(
   return true
 }
 
-async function execute(term: LeaderTerm, { commands }: Mark): Promise<Outcome> {
+async function execute(term: LeaderTerm, { commands, payer }: Mark): Promise<Outcome> {
   try {
-    for (const command of commands) await term.execute(command)
+    // A quota must not leave a mark half set.
+    for (const [at, command] of commands.entries())
+      await term.execute(command, at === 0 ? payer : mandatory(payer))
     return { stored: true }
   } catch (error) {
     if (error instanceof NotLeaderError) return { stored: false, reason: 'notLeader' }

@@ -1,7 +1,6 @@
 import {
   type Clock,
   FairRate,
-  getOrInsert,
   type Logger,
   type LogThrottle,
   Rate
@@ -21,14 +20,20 @@ const DELAY_MS_MAX = 2_000
 /** Maximum number of an account's reads that are delayed at a time. */
 const DEFERRED_MAX = 2_048
 
-/** Commands of an account's consumers that do not count as stored: a rate, and a burst in ms. */
+/** Commands that are neither rejected nor slowed beyond the quota: a rate, and a burst in ms. */
 const FREE_BYTES_PER_SECOND = 4_096
 const FREE_BURST_MS = 60_000
 
 /** Kinds of writes that may exceed the storage quota. Consumers send a `copy` themselves. */
-export type Overdraft = 'retry' | 'copy' | 'command'
+const OVERDRAFTS = ['retry', 'copy', 'command'] as const
+export type Overdraft = (typeof OVERDRAFTS)[number]
+/** The log times at which the overdrafts of an account are paid for, ms. */
+type Debts = Record<Overdraft, number>
+/** Debts in the log, with the quota under which they arose, if there was one. */
+export type RecordedDebts = { debts: Debts; storedBytes?: number | undefined }
 /** Rates to which the account's reads then slow them. */
 const OVERDRAFT_BYTES_PER_SECOND = { retry: 262_144, copy: 16_384, command: 16_384 }
+const OVERDRAFT_BURST_MS = 1_000
 /** Copies and commands are a flood if they go on although reads must wait this long, ms. */
 const COMMAND_DEBT_MS_MAX = 60_000
 
@@ -49,6 +54,7 @@ export interface UsageHost {
   readonly clock: Clock
   readonly logger: Logger
   readonly warnings: LogThrottle
+  logTimeMs(): number
 }
 
 /**
@@ -72,6 +78,8 @@ export class AccountUsage {
   delays = 0
   /** The last topic that it sent to, whose ownership need not be checked again. */
   lastTopic: object | null = null
+  /** null until it writes beyond its storage quota. */
+  debts: Debts | null = null
   readonly #host: UsageHost
   /** Without a limit, a send does not read the clock. */
   #limitsSends: boolean = false
@@ -79,7 +87,6 @@ export class AccountUsage {
   #isSlowed: boolean = false
   #deferred = 0
   readonly #freeBytes = new Rate()
-  readonly #overdrafts = new Map<Overdraft, Rate>()
 
   constructor(name: string, limits: QuotaValues, host: UsageHost) {
     this.name = name
@@ -91,7 +98,7 @@ export class AccountUsage {
 
   limit(limits: QuotaValues): void {
     const { sendBytesPerSecond, sendMessagesPerSecond } = limits
-    if (limits.storedBytes > this.limits.storedBytes) this.#overdrafts.clear()
+    if (limits.storedBytes > this.limits.storedBytes) this.debts = null
     this.limits = limits
     this.sentBytes.limit(sendBytesPerSecond)
     this.sentMessages.limit(sendMessagesPerSecond)
@@ -133,30 +140,46 @@ export class AccountUsage {
     return Math.min(this.sendWaitMs(flow), DELAY_MS_MAX)
   }
 
-  /** Returns whether a command is within the free allowance, and counts it there if so. */
+  /** Returns whether a command is within the allowance. */
   writesFreely(bytes: number): boolean {
-    const nowMs = this.#host.clock.monotonicMs()
-    const debtMs = this.#freeBytes.debtMs(nowMs) + (bytes * 1_000) / FREE_BYTES_PER_SECOND
-    if (debtMs <= FREE_BURST_MS) this.#freeBytes.use(bytes, nowMs)
-    return debtMs <= FREE_BURST_MS
+    const debtMs = this.#freeBytes.debtMs(this.#host.clock.monotonicMs())
+    return debtMs + (bytes * 1_000) / FREE_BYTES_PER_SECOND <= FREE_BURST_MS
   }
 
-  /** Counts bytes beyond its storage quota, which delay its reads. Returns false for a flood. */
-  overdraws(kind: Overdraft, bytes: number): boolean {
-    const nowMs = this.#host.clock.monotonicMs()
-    const perSecond = OVERDRAFT_BYTES_PER_SECOND[kind]
-    const rate = getOrInsert(this.#overdrafts, kind, () => new Rate())
-    rate.limit(perSecond)
-    const debtMs = rate.debtMs(nowMs) + (bytes * 1_000) / perSecond
-    if (kind !== 'retry' && debtMs > COMMAND_DEBT_MS_MAX) return false
-    rate.use(bytes, nowMs)
+  /** Counts a command against the allowance. Returns false instead if that is used up. */
+  usesAllowance(bytes: number): boolean {
+    if (!this.writesFreely(0)) return false
+    this.#freeBytes.use(bytes, this.#host.clock.monotonicMs())
     return true
   }
 
-  #overdraftMs(): number {
-    if (this.#overdrafts.size === 0) return 0
-    const nowMs = this.#host.clock.monotonicMs()
-    return Math.max(...Array.from(this.#overdrafts.values(), rate => rate.debtMs(nowMs)))
+  /** Returns false if this many more bytes beyond its storage quota would be a flood. */
+  mayOverdraw(kind: Overdraft, bytes: number): boolean {
+    const moreMs = (bytes * 1_000) / OVERDRAFT_BYTES_PER_SECOND[kind]
+    return kind === 'retry' || this.#debtMs(kind) + moreMs <= COMMAND_DEBT_MS_MAX
+  }
+
+  /** Counts bytes beyond its storage quota, which delay its reads. */
+  overdraw(kind: Overdraft, bytes: number): void {
+    this.debts ??= { retry: 0, copy: 0, command: 0 }
+    const fromMs = Math.max(this.debts[kind], this.#host.logTimeMs() - OVERDRAFT_BURST_MS)
+    this.debts[kind] = fromMs + (bytes * 1_000) / OVERDRAFT_BYTES_PER_SECOND[kind]
+  }
+
+  /** Takes over the debts that a leader has recorded, unless the quota was raised since. */
+  inherit({ debts, storedBytes }: RecordedDebts): void {
+    if (this.limits.storedBytes > (storedBytes ?? Number.POSITIVE_INFINITY)) return
+    this.debts ??= debts
+    for (const kind of OVERDRAFTS) this.debts[kind] = Math.max(this.debts[kind], debts[kind])
+  }
+
+  /** Time for which its writes beyond the storage quota delay its reads, ms. */
+  get overdraftMs(): number {
+    return this.debts === null ? 0 : Math.max(...OVERDRAFTS.map(kind => this.#debtMs(kind)))
+  }
+
+  #debtMs(kind: Overdraft): number {
+    return this.debts === null ? 0 : Math.max(0, this.debts[kind] - this.#host.logTimeMs())
   }
 
   /** Counts bytes that it has read. */
@@ -166,7 +189,7 @@ export class AccountUsage {
 
   /** Returns the time until the flow may read again without delay, ms. */
   readWaitMs(flow: string): number {
-    const overdraftMs = this.#overdraftMs()
+    const { overdraftMs } = this
     if (this.limits.readBytesPerSecond === Number.POSITIVE_INFINITY) return overdraftMs
     return Math.max(overdraftMs, this.readBytes.waitMs(flow, this.#host.clock.monotonicMs()))
   }
@@ -177,7 +200,7 @@ export class AccountUsage {
    */
   slowRead(flow: string, proceed: (rejection: QuotaRejection | null) => void): void {
     const waitMs = this.readWaitMs(flow)
-    const quota = this.#overdraftMs() > 0 ? 'storedBytes' : 'readBytesPerSecond'
+    const quota = this.overdraftMs > 0 ? 'storedBytes' : 'readBytesPerSecond'
     const decide = (): void =>
       proceed(this.readWaitMs(flow) > AHEAD_MS_MAX ? this.reject(quota) : null)
     this.delays += 1

@@ -1,4 +1,5 @@
 /** The quotas that operators set. They are values in the log, like users and policies. */
+
 import {
   QUOTA_KINDS,
   type QuotaLimits,
@@ -6,11 +7,14 @@ import {
   UNLIMITED
 } from '../../../protocol/index.ts'
 import { jsonValues, type StoreTables, ValueMap } from '../../../store/index.ts'
+import type { RecordedDebts } from './accountUsage.ts'
 
 /** By account. */
 export const QUOTAS = new ValueMap('quotas', jsonValues<QuotaLimits>())
 /** Increases with each change, which makes gateways fetch the quotas again. */
 export const QUOTAS_CHANGED = new ValueMap('quotasChanged', jsonValues<number>())
+/** By account, while its reads must wait. Followers and later leaders then delay them too. */
+export const DEBTS = new ValueMap('slowedAccounts', jsonValues<RecordedDebts>())
 /** Key of the default quotas. */
 export const DEFAULT_QUOTAS = ''
 

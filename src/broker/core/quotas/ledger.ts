@@ -3,7 +3,7 @@
  * and writes the sums to the log for its successors, which need not read the messages again.
  */
 import type { Clock } from '../../../platform/index.ts'
-import { jsonValues, type Store, ValueMap } from '../../../store/index.ts'
+import { CLUSTER, jsonValues, type Store, ValueMap } from '../../../store/index.ts'
 import type { LeaderTerm } from '../leaderTerm.ts'
 
 /** Bytes that were appended before a log position, and before a log time in ms. */
@@ -42,6 +42,8 @@ export class Ledger {
   readonly #term: LeaderTerm
   readonly #clock: Clock
   readonly #entries = new Map<string, Entry>()
+  /** Accounts that were rejected since the last review. */
+  readonly #rejected = new Set<string>()
 
   constructor(store: Store, term: LeaderTerm, clock: Clock) {
     this.#store = store
@@ -80,6 +82,14 @@ export class Ledger {
     else part[2] -= refunded
   }
 
+  /** Like `save`, for a rejection. A flood of them must not make the leader write for each. */
+  rejected(account: string): void {
+    const entry = this.#entries.get(account)
+    if (entry === undefined || this.#rejected.has(account) || entry.unsaved === 0) return
+    this.#rejected.add(account)
+    this.save(account)
+  }
+
   /** Writes the account's sum to the log soon, unless it is there. */
   save(account: string): void {
     const entry = this.#entries.get(account)
@@ -95,6 +105,7 @@ export class Ledger {
    */
   review(reservedMs: number): void {
     const { tables, raft } = this.#store
+    this.#rejected.clear()
     const nowMs = this.#clock.monotonicMs()
     const saveMs = Math.max(SAVE_MS, SAVE_MS_PER_ACCOUNT * this.#entries.size)
     const isExpired = ([endPosition, untilMs]: Part): boolean =>
@@ -128,9 +139,11 @@ export class Ledger {
     entry.unsaved = 0
     entry.isStale = false
     entry.savedMs = this.#clock.monotonicMs()
-    this.#term.execute(STORED.put(account, parts.length === 0 ? null : parts)).catch(() => {
-      entry.isStale = true
-    })
+    this.#term
+      .execute(STORED.put(account, parts.length === 0 ? null : parts), CLUSTER)
+      .catch(() => {
+        entry.isStale = true
+      })
   }
 }
 

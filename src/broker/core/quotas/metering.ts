@@ -1,4 +1,4 @@
-/** Applies quotas to the requests that need no code of their own for it. */
+/** Admits requests by their declarations. `AccountStorage` charges what they then write. */
 import { brokerRules, needsOf } from '../../../access/index.ts'
 import { fieldText, type RemotingCommand, response } from '../../../protocol/index.ts'
 import type { CoreContext } from '../context.ts'
@@ -33,7 +33,10 @@ export function metered(handler: Handler): Handler {
     topics: !claimsNothing && (isOnly('Create') || isOnly('Pub')),
     groups: !claimsNothing && (isOnly('Create') || isOnly('Pub') || isSub(actions))
   }
-  if (!claims.groups && !reads && !isCommand) return handler
+  // Acknowledgements and the like are as finite as the deliveries, which wait for them.
+  const mayFlood =
+    isCommand || (!handler.preservesWork && ['writes', 'changes'].includes(handler.effect))
+  if (!claims.groups && !reads && !mayFlood) return handler
   return {
     ...handler,
     handle(request, caller, broker) {
@@ -41,8 +44,7 @@ export function metered(handler: Handler): Handler {
       if (usage === null) return handler.handle(request, caller, broker)
       const rejection =
         (claims.groups ? claim(request, usage, claims.topics, broker) : null) ??
-        (handler.countsAsStored ? store(sizeOf(request), usage, broker) : null) ??
-        (isCommand ? countCommand(handler, request, usage, broker) : null)
+        (mayFlood ? storageRejection(handler, request, usage, broker) : null)
       if (rejection !== null) return quotaResponse(rejection)
       const run = (): HandlerResult => handler.handle(request, caller, broker)
       if (!reads) return run()
@@ -91,24 +93,26 @@ function sizeOf({ body, extFields }: RemotingCommand): number {
   return bytes
 }
 
-function countCommand(
-  { preservesWork }: Handler,
+function storageRejection(
+  { countsAsStored, countsAsCommand, preservesWork }: Handler,
   request: RemotingCommand,
   usage: AccountUsage,
   broker: CoreContext
 ): QuotaRejection | null {
-  const group = fieldText(request, 'consumerGroup') ?? ''
+  const { storage } = broker.quotas
+  if (countsAsStored) return storage?.rejection(usage, sizeOf(request), true) ?? null
+  if (!countsAsCommand) return usage.mayOverdraw('command', 0) ? null : usage.reject('storedBytes')
+  const group = fieldText(request, 'consumerGroup') ?? fieldText(request, 'group') ?? ''
+  storage?.usesGroup(usage, group)
   const topic = fieldText(request, 'topic') ?? ''
   const offset = fieldText(request, 'commitOffset')
   const queueId = Number(fieldText(request, 'queueId'))
   // Idle consumers repeat their offsets, which writes nothing.
   if (offset !== undefined && broker.store.tables.consumerOffset(group, topic, queueId) === +offset)
     return null
-  const bytes = group.length + topic.length + (request.body?.length ?? 0)
-  if (!keepsLease(request, usage, broker))
-    return meterCommand(usage.name, bytes, broker, preservesWork)
-  chargeCommand(usage.name, bytes, broker)
-  return null
+  if (keepsLease(request, usage, broker)) return null
+  const bytes = COMMAND_BYTES + group.length + topic.length + (request.body?.length ?? 0)
+  return broker.quotas.commandRejection(usage.name, bytes, preservesWork && 'command')
 }
 
 /** Returns whether a server renews or releases a lease, whose loss would be a failed delivery. */
@@ -119,61 +123,6 @@ function keepsLease(request: RemotingCommand, usage: AccountUsage, broker: CoreC
     storedBytes < LEASE_QUOTA_FACTOR * usage.limits.storedBytes &&
     isForUser(request, usage, broker)
   )
-}
-
-/**
- * Counts a command with this many bytes of names and content, which an account makes the leader
- * write to the log. Returns why it may not be written; null if it may.
- */
-export function meterCommand(
-  account: string,
-  contentBytes: number,
-  broker: Pick<CoreContext, 'quotas'>,
-  preservesWork = false
-): QuotaRejection | null {
-  const usage = broker.quotas.of(account)
-  const bytes = COMMAND_BYTES + contentBytes
-  return usage === null || usage.writesFreely(bytes)
-    ? null
-    : store(bytes, usage, broker, preservesWork)
-}
-
-/** Counts a command like `meterCommand`, for one that cannot be rejected. */
-export function chargeCommand(
-  account: string,
-  contentBytes: number,
-  { quotas }: Pick<CoreContext, 'quotas'>
-): void {
-  const usage = quotas.of(account)
-  const bytes = COMMAND_BYTES + contentBytes
-  if (usage !== null && !usage.writesFreely(bytes)) quotas.storage?.add(usage, bytes)
-}
-
-/**
- * Returns why the account may not begin something that `chargeCommand` will count; null if it may.
- * This uses up the free allowance, so that concurrent requests cannot all rely on the same.
- */
-export function commandRejection(
-  account: string,
-  contentBytes: number,
-  { quotas }: Pick<CoreContext, 'quotas'>
-): QuotaRejection | null {
-  const usage = quotas.of(account)
-  const bytes = COMMAND_BYTES + contentBytes
-  if (usage === null || usage.writesFreely(bytes)) return null
-  return quotas.storage?.rejection(usage, bytes, true) ?? null
-}
-
-function store(
-  bytes: number,
-  usage: AccountUsage,
-  { quotas: { storage } }: Pick<CoreContext, 'quotas'>,
-  preservesWork = false
-): QuotaRejection | null {
-  const rejection =
-    storage?.rejection(usage, bytes, true, preservesWork ? 'command' : undefined) ?? null
-  if (rejection === null) storage?.add(usage, bytes)
-  return rejection
 }
 
 async function read(

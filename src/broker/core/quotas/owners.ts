@@ -6,7 +6,14 @@
  */
 import { BoundedMap, type Clock } from '../../../platform/index.ts'
 import { DLQ_PREFIX, isGroupTopic, RETRY_PREFIX } from '../../../protocol/index.ts'
-import { QuotaUsage, type Store, TEXT_VALUES, ValueMap } from '../../../store/index.ts'
+import {
+  CLUSTER,
+  mandatory,
+  QuotaUsage,
+  type Store,
+  TEXT_VALUES,
+  ValueMap
+} from '../../../store/index.ts'
 import type { LeaderTerm } from '../leaderTerm.ts'
 
 /** How long a name is reserved for an account while it does not exist, ms. */
@@ -105,7 +112,8 @@ export class Owners {
     this.#remove(name)
     // If this fails, the next leader drops it.
     this.#clock.atTickEnd(() => {
-      if (!this.#owners.has(name)) this.#term.execute(this.#values.put(name, null)).catch(() => {})
+      if (!this.#owners.has(name))
+        this.#term.execute(this.#values.put(name, null), CLUSTER).catch(() => {})
     })
   }
 
@@ -116,7 +124,7 @@ export class Owners {
   #save(name: string): void {
     const account = this.#owners.get(name)!
     this.#reserved.delete(name)
-    this.#term.execute(this.#values.put(name, account)).catch(() => {
+    this.#term.execute(this.#values.put(name, account), mandatory({ account })).catch(() => {
       if (this.#owners.get(name) === account)
         this.#reserved.set(name, this.#clock.monotonicMs() + RESERVED_MS)
     })

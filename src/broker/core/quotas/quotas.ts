@@ -18,7 +18,7 @@ import { type ClusterMetadata, type MetadataKind, valueKind } from '../clusterMe
 import type { LeaderTerm } from '../leaderTerm.ts'
 import type { FairLimit, FairLimits } from '../limits/index.ts'
 import { AccountUsage, type QuotaRejection, type UsageHost } from './accountUsage.ts'
-import { limitsOf, QUOTAS, QUOTAS_CHANGED } from './definitions.ts'
+import { DEBTS, limitsOf, QUOTAS, QUOTAS_CHANGED } from './definitions.ts'
 import type { OwnedKind } from './owners.ts'
 import { AccountStorage, type StorageHost } from './storage.ts'
 
@@ -62,7 +62,8 @@ export class Quotas {
     const { platform, logger, store, limits, config, server } = broker
     const { clock } = platform
     this.#broker = broker
-    this.#host = { clock, logger, warnings: new LogThrottle(clock, LOG_INTERVAL_MS) }
+    const warnings = new LogThrottle(clock, LOG_INTERVAL_MS)
+    this.#host = { clock, logger, warnings, logTimeMs: () => store.raft.timeMs() }
     const share = (name: string, usage: () => QuotaUsageView, max: () => number): FairLimit =>
       limits.add({ name, ownedBy: 'account', usage, max })
     const owned = (kind: OwnedKind) => () => this.#storage?.[kind].counts ?? NO_USAGE
@@ -215,6 +216,12 @@ export class Quotas {
     return storage.rejection(usage, bytes, false)
   }
 
+  /** Returns why the account may not begin a command of about this size; null if it may. */
+  commandRejection(account: string, bytes: number, overdraft?: 'command'): QuotaRejection | null {
+    const usage = this.of(account)
+    return usage && (this.#storage?.commandRejection(usage, bytes, overdraft) ?? null)
+  }
+
   /** Returns why a group may store no more retries; null if it may. */
   retryRejection(group: string, bytes: number, overdraft?: 'retry'): QuotaRejection | null {
     const storage = this.#storage
@@ -231,6 +238,7 @@ export class Quotas {
     const owners = this.#storage?.[kind]
     if (owners === undefined) return null
     const owner = owners.of(name)
+    if (kind === 'groups') this.#storage?.usesGroup(usage, name)
     if (owner !== undefined && (owner === usage.name || this.of(owner) !== null)) return null
     if (this.#isShared(kind, name)) return null
     const max = usage.limits[kind]
@@ -282,6 +290,8 @@ export class Quotas {
     const usage = this.#accounts.get(account) ?? new AccountUsage(account, limits, this.#host)
     this.#accounts.set(account, usage)
     usage.limit(limits)
+    const debts = DEBTS.get(store.tables, account)
+    if (debts !== undefined) usage.inherit(debts)
     usage.isSuper = found.isSuper
     usage.revision = this.#revision
     usage.lastTopic = null

@@ -1,5 +1,5 @@
 import { BoundedMap, Mutex, type Random } from '../../../platform/index.ts'
-import { type PutValue, type Store, TEXT_VALUES, ValueMap } from '../../../store/index.ts'
+import { CLUSTER, type PutValue, type Store, TEXT_VALUES, ValueMap } from '../../../store/index.ts'
 import type { LeaderTerm } from '../leaderTerm.ts'
 import { decrypt, encrypt, type KeyFile, keyIdOf } from './keyFile.ts'
 
@@ -112,7 +112,7 @@ export class Secrets {
     return this.#mutex.run(async () => {
       const isSame =
         text === null ? !this.stored(namespace).has(name) : text === this.get(namespace, name)
-      if (!isSame) await term.execute(this.#command(namespace, name, text))
+      if (!isSame) await term.execute(this.#command(namespace, name, text), CLUSTER)
     })
   }
 
@@ -127,7 +127,7 @@ export class Secrets {
   /** Encrypts new secrets with this key from now on. */
   async activate(term: LeaderTerm, keyId: string): Promise<void> {
     await term.requireFeature('encryptedSecrets')
-    await this.#mutex.run(() => term.execute(ENCRYPTION.put(ACTIVE, keyId)))
+    await this.#mutex.run(() => term.execute(ENCRYPTION.put(ACTIVE, keyId), CLUSTER))
   }
 
   /** Returns the secrets that the active key has not encrypted yet. */
@@ -146,7 +146,7 @@ export class Secrets {
       const text = this.get(namespace, name)
       const id = keyIdOf(this.stored(namespace).get(name) ?? '')
       if (text !== undefined || this.isLost(id))
-        await term.execute(this.#command(namespace, name, text ?? null))
+        await term.execute(this.#command(namespace, name, text ?? null), CLUSTER)
     })
   }
 

@@ -150,7 +150,9 @@ const setMessageRequestMode: Handlers<MetadataContext> = {
     if (REQUEST_MODES.size(tables) >= modesMax && !REQUEST_MODES.has(tables, key))
       return response(ResponseCode.SYSTEM_ERROR, `${modesMax} modes are already set`)
     const { value } = REQUEST_MODES.put(key, { mode, popShareQueueNum })
-    await broker.clusterMetadata.change(broker.term, KIND, key, () => value)
+    await broker.clusterMetadata.change(broker.term, KIND, key, () => value, {
+      group: consumerGroup
+    })
     return response(ResponseCode.SUCCESS)
   }
 }

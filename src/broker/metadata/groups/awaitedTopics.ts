@@ -6,7 +6,7 @@
 
 import { Mutex } from '../../../platform/index.ts'
 import { RETRY_PREFIX, topicProblem } from '../../../protocol/index.ts'
-import { FLAG_VALUES, type Store, ValueMap } from '../../../store/index.ts'
+import { CLUSTER, FLAG_VALUES, type Store, ValueMap } from '../../../store/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit, FairLimits } from '../../core/limits/index.ts'
 
@@ -35,7 +35,7 @@ export function hasUnrecordedSubscriptions(store: Store, group: string): boolean
 
 /** Makes a group start at the oldest message wherever it has no offset. Rejects like `execute`. */
 export async function preSubscribeToAll(term: LeaderTerm, group: string): Promise<void> {
-  await term.execute(PRE_SUBSCRIPTIONS.put(`${ANY_TOPIC}@${group}`, true))
+  await term.execute(PRE_SUBSCRIPTIONS.put(`${ANY_TOPIC}@${group}`, true), { group })
 }
 
 /** Records pre-subscriptions, within each account's share of their limit. */
@@ -85,7 +85,7 @@ export class PreSubscriber {
       const rejected = keys.splice(count)
       if (rejected.length > 0 && !hasUnrecordedSubscriptions(store, group))
         keys.push(`${ANY_TOPIC}@${group}`)
-      await Promise.all(keys.map(key => term.execute(PRE_SUBSCRIPTIONS.put(key, true))))
+      await Promise.all(keys.map(key => term.execute(PRE_SUBSCRIPTIONS.put(key, true), { group })))
     })
   }
 }
@@ -99,5 +99,5 @@ export async function removePreSubscriptions(
   const keys = [...preSubscriptions(store)].filter(key =>
     isDeleted(...(key.split('@') as [string, string]))
   )
-  await Promise.all(keys.map(key => term.execute(PRE_SUBSCRIPTIONS.put(key, null))))
+  await Promise.all(keys.map(key => term.execute(PRE_SUBSCRIPTIONS.put(key, null), CLUSTER)))
 }

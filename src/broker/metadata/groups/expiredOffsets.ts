@@ -5,7 +5,7 @@
  */
 import { createHash } from 'node:crypto'
 import { Mutex } from '../../../platform/index.ts'
-import { type StoreTables, ValueMap } from '../../../store/index.ts'
+import { CLUSTER, type StoreTables, ValueMap } from '../../../store/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 
 const BLOCKS = 1_024
@@ -53,9 +53,12 @@ export class OffsetMarks {
   flush(term: LeaderTerm): Promise<void> {
     return this.#mutex.run(async () => {
       // A mark that timed out must not be overwritten.
-      await term.barrier()
+      await term.barrier(CLUSTER)
       const writes = Array.from(this.#pending, async ([block, bits]) => {
-        await term.execute(FILTER.put(block, (FILTER.get(this.#store.tables, block) ?? 0n) | bits))
+        await term.execute(
+          FILTER.put(block, (FILTER.get(this.#store.tables, block) ?? 0n) | bits),
+          CLUSTER
+        )
         if (this.#pending.get(block) === bits) this.#pending.delete(block)
       })
       await Promise.all(writes)

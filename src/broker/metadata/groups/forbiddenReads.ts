@@ -40,7 +40,7 @@ export class ForbiddenReads {
   async set(term: LeaderTerm, group: string, topic: string, forbidden: boolean): Promise<void> {
     const key = keyOf(group, topic)
     const { value } = BANS.put(key, forbidden ? true : null)
-    await this.#broker.clusterMetadata.change(term, this.kind.name, key, () => value)
+    await this.#broker.clusterMetadata.change(term, this.kind.name, key, () => value, { group })
   }
 
   /** Removes the bans of a deleted group or topic. */

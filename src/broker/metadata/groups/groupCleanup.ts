@@ -26,7 +26,7 @@ export async function cleanUp(term: LeaderTerm, broker: Needs): Promise<void> {
   const yielder = new Yielder(broker.platform.clock)
   for (const group of [...tables.lockBytes.owners()])
     if (!tables.hasLocks(group, raft.timeMs()))
-      await term.execute({ type: 'lockQueues', group, clientId: '', queues: [] })
+      await term.execute({ type: 'lockQueues', group, clientId: '', queues: [] }, { group })
   // 0.4.0 ignores the marks, and would start such a group at the newest message.
   if (!featureLevel.has('expiredOffsets')) return
   for (const [pair, offsets] of tables.offsets) {
@@ -42,6 +42,6 @@ export async function cleanUp(term: LeaderTerm, broker: Needs): Promise<void> {
     const { marks } = broker.groups.memory
     marks.add(pair)
     await marks.flush(term)
-    if (isExpired()) await term.execute({ type: 'deleteOffsets', group, topic })
+    if (isExpired()) await term.execute({ type: 'deleteOffsets', group, topic }, { group })
   }
 }

@@ -6,8 +6,13 @@ import {
   SYSTEM_GROUP_PREFIX
 } from '../../../protocol/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
-import type { GroupSettings, Store } from '../../../store/index.ts'
-import { bytesOfGroup, offsetsKey } from '../../../store/index.ts'
+import {
+  bytesOfGroup,
+  CLUSTER,
+  type GroupSettings,
+  offsetsKey,
+  type Store
+} from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import { Yielder } from '../../core/largeResponses.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
@@ -207,7 +212,7 @@ export class GroupService {
         for (const topic of this.#store.tables.topicsOf(group)) marks.add(offsetsKey(topic, group))
       if (cleanOffsets) await marks.flush(term)
       // Pending pops and offsets count as use.
-      if (found.length > 0) await term.barrier()
+      if (found.length > 0) await term.barrier(CLUSTER)
       // Checked again and proposed in the same event loop tick, so that no other entry can
       // intervene.
       const unused = found.filter(group => this.#unused.isUnused(group))
@@ -230,9 +235,9 @@ export class GroupService {
     const { topics } = this.#store.tables
     const isLeftOver = topics.has(topic) && this.#store.isUntouched(topic)
     await Promise.all([
-      term.execute({ type: 'deleteGroup', group, cleanOffsets }),
+      term.execute({ type: 'deleteGroup', group, cleanOffsets }, { group }),
       // No new epoch: pending retries are kept in case the group returns.
-      isLeftOver ? term.execute({ type: 'deleteTopic', topic, endOffset: null }) : null
+      isLeftOver ? term.execute({ type: 'deleteTopic', topic, endOffset: null }, { group }) : null
     ])
   }
 
@@ -240,7 +245,7 @@ export class GroupService {
     const { term } = this.#broker
     try {
       const group = newGroup(name)
-      const put = () => term.execute({ type: 'putGroup', group, ifAbsent: true })
+      const put = () => term.execute({ type: 'putGroup', group, ifAbsent: true }, { group: name })
       await this.withCapacity(name, () => this.#audited(name, put))
       this.#limitReached.reset()
       this.#broker.logger.info('Subscription group created', { group: name })

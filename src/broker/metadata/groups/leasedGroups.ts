@@ -1,5 +1,6 @@
 import { poppedTopicOf, retryTopic } from '../../../protocol/index.ts'
 import {
+  CLUSTER,
   jsonValues,
   NUMBER_VALUES,
   type PopQueueRef,
@@ -35,19 +36,23 @@ export const leasedGroups = {
   filterOf: (tables: StoreTables, topic: string, group: string): LeaseFilter | undefined =>
     LEASED.get(tables, `${topic}@${group}`),
 
-  async put(term: LeaderTerm, topic: string, group: string, filter: LeaseFilter): Promise<void> {
-    await term.execute(LEASED.put(`${topic}@${group}`, filter))
+  async put(
+    term: LeaderTerm,
+    pop: Record<'account' | 'topic' | 'group', string>,
+    filter: LeaseFilter
+  ): Promise<void> {
+    await term.execute(LEASED.put(`${pop.topic}@${pop.group}`, filter), pop)
   },
 
   async end(term: LeaderTerm, tables: StoreTables, topic: string, group: string): Promise<void> {
     const key = `${topic}@${group}`
-    if (LEASED.has(tables, key)) await term.execute(LEASED.put(key, null))
+    if (LEASED.has(tables, key)) await term.execute(LEASED.put(key, null), { group })
   },
 
   /** Removes the records of a deleted topic or group. */
   async remove(term: LeaderTerm, tables: StoreTables, of: Deleted): Promise<void> {
     const commands = keysOf(LEASED.keys(tables), of).map(key => LEASED.put(key, null))
-    await Promise.all(commands.map(command => term.execute(command)))
+    await Promise.all(commands.map(command => term.execute(command, CLUSTER)))
   }
 }
 
@@ -91,7 +96,7 @@ export async function recordRedelivery(
   const deleted = [...BEGUN_BEFORE.keys(tables)].filter(name => !tables.groups.has(name))
   const commands = deleted.map(name => BEGUN_BEFORE.put(name, null))
   if (tables.groups.has(group)) commands.push(BEGUN_BEFORE.put(group, lookups.endPosition))
-  await Promise.all(commands.map(command => term.execute(command)))
+  await Promise.all(commands.map(command => term.execute(command, { group })))
 }
 
 /** Returns whether the message at a log position may have run in an earlier delivery. */

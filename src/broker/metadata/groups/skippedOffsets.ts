@@ -1,6 +1,7 @@
 /** The offsets that a group has passed without consuming them, so that none counts as completed. */
 import { groupBy } from '../../../platform/index.ts'
 import {
+  CLUSTER,
   type Command,
   type ConsumerOffset,
   jsonValues,
@@ -85,13 +86,15 @@ export async function withRecordedMove<Rejection>(
         movedJobs(store, { group, topic, queueId, offset: skipsJobs ? offset : 0 })
       )
     : []
-  for (const command of ackCommands(acks)) await term.execute(command)
+  for (const command of ackCommands(acks)) await term.execute(command, { group })
   return null
 }
 
+type AcksCommand = Extract<Command, { type: 'popAcks' }>
+
 /** Returns the commands that end these deliveries, each of a limited size. */
-export function ackCommands(acks: readonly PopAck[]): Command[] {
-  const commands: Command[] = []
+export function ackCommands(acks: readonly PopAck[]): AcksCommand[] {
+  const commands: AcksCommand[] = []
   for (let at = 0; at < acks.length; at += ACKS_MAX)
     commands.push({ type: 'popAcks', acks: acks.slice(at, at + ACKS_MAX) })
   return commands
@@ -130,7 +133,7 @@ export async function endLeasing(
   })
   if (offsets.length > 0)
     await withRecordedMove(term, store, { topic, group }, offsets, () =>
-      term.execute({ type: 'setOffsets', offsets }).then(() => null)
+      term.execute({ type: 'setOffsets', offsets }, { group }).then(() => null)
     )
   await leasedGroups.end(term, store.tables, topic, group)
 }
@@ -172,7 +175,7 @@ export async function recordSkips(
   }
   const all = [...byQueue.values()].flat()
   if (all.length > 0 || SKIPPED.has(tables, key))
-    await term.execute(SKIPPED.put(key, all.length > 0 ? all : null))
+    await term.execute(SKIPPED.put(key, all.length > 0 ? all : null), { group })
 }
 
 /** Removes what was recorded about the deliveries of a deleted topic or group. */
@@ -182,6 +185,6 @@ export async function removeDeliveryRecords(
   of: Deleted
 ): Promise<void> {
   const keys = keysOf(SKIPPED.keys(tables), of)
-  await Promise.all(keys.map(key => term.execute(SKIPPED.put(key, null))))
+  await Promise.all(keys.map(key => term.execute(SKIPPED.put(key, null), CLUSTER)))
   await leasedGroups.remove(term, tables, of)
 }

@@ -181,7 +181,10 @@ async function lock(
   const queues = queuesOf(body, broker)
   if (broker.actingLocks !== null) return broker.actingLocks.lock(group, clientId, queues)
   const command = broker.groups.memory.withLocks(group, clientId, queues, admitted =>
-    term.execute({ type: 'lockQueues', group, clientId, queues: admitted })
+    term.execute(
+      { type: 'lockQueues', group, clientId, queues: admitted },
+      { group: groupOfLock(group).group }
+    )
   )
   return (await PendingUnlocks.of(term).clearAfter(command)).granted
 }
@@ -193,7 +196,9 @@ async function unlock(
 ): Promise<void> {
   const unlocks = PendingUnlocks.of(term)
   if (groups.find(groupOfLock(locks.group).group)) unlocks.add(locks.group, locks.queues)
-  await unlocks.clearAfter(term.execute({ type: 'unlockQueues', ...locks }))
+  await unlocks.clearAfter(
+    term.execute({ type: 'unlockQueues', ...locks }, { group: groupOfLock(locks.group).group })
+  )
 }
 
 /** UNLOCK_BATCH_MQ (42): releases the queues that the client owns. Often one-way. */

@@ -1,5 +1,10 @@
-import type { QueueRef } from '../../../store/index.ts'
-import { numberLists, SPARK_QUERIES, ValueMap } from '../../../store/index.ts'
+import {
+  CLUSTER,
+  numberLists,
+  type QueueRef,
+  SPARK_QUERIES,
+  ValueMap
+} from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import { UNKNOWN_READERS_MS } from './forks.ts'
 
@@ -43,7 +48,9 @@ export class PassedForks {
     const writing =
       this.#writing.get(key) ??
       term
-        .execute(MARKS.put(key, [store.tables.denseForks.lastEpoch, backTo ?? -1, nowMs]))
+        .execute(MARKS.put(key, [store.tables.denseForks.lastEpoch, backTo ?? -1, nowMs]), {
+          group: reader
+        })
         .then(() => {})
         .finally(() => this.#writing.delete(key))
     this.#writing.set(key, writing)
@@ -59,7 +66,7 @@ export class PassedForks {
       const isUsed = reader.startsWith(SPARK_READER)
         ? SPARK_QUERIES.has(store.tables, `${topic}@${reader.slice(SPARK_READER.length)}`)
         : nowMs - timeMs < UNKNOWN_READERS_MS
-      if (!isUsed) term.execute(MARKS.put(key, null)).catch(() => {})
+      if (!isUsed) term.execute(MARKS.put(key, null), CLUSTER).catch(() => {})
     }
   }
 }

@@ -52,12 +52,15 @@ export class PendingResets {
       ...offsets.map(({ queueId, offset }) => {
         const key = keyOf(group, topic, queueId)
         this.#ending.delete(key)
-        return term.execute(RESETS.put(key, offset))
+        return term.execute(RESETS.put(key, offset), { group })
       }),
-      term.execute({
-        type: 'setOffsets',
-        offsets: offsets.map(offset => ({ group, topic, ...offset }))
-      })
+      term.execute(
+        {
+          type: 'setOffsets',
+          offsets: offsets.map(offset => ({ group, topic, ...offset }))
+        },
+        { group }
+      )
     ])
   }
 
@@ -78,7 +81,7 @@ export class PendingResets {
     if (this.#ending.has(key)) return
     this.#ending.add(key)
     term
-      .execute(RESETS.put(key, null))
+      .execute(RESETS.put(key, null), { group: key.split('@')[1]! })
       .catch((error: unknown) => {
         const reason = reasonOf(error)
         this.#broker.logger.warn('LMQ3057: Failed to remove a completed offset reset', {

@@ -1,5 +1,5 @@
 import { LanguageCode, responseTo } from '../../../protocol/index.ts'
-import { EPOCH_OFFSET_MAX, type QueueRef, type Store } from '../../../store/index.ts'
+import { CLUSTER, EPOCH_OFFSET_MAX, type QueueRef, type Store } from '../../../store/index.ts'
 import type { Caller } from '../../core/caller.ts'
 import type { Handlers } from '../../core/handler.ts'
 import { consumerGroupsOf } from '../clients/clientInfo.ts'
@@ -42,7 +42,7 @@ export const getMaxOffset: Handlers<MetadataContext> = {
 /** Resolves when the epoch that this leader has proposed is applied: it changes the aliases. */
 async function awaitEpoch({ store, term }: MetadataContext): Promise<void> {
   if (store.tables.epochs.due === null || !term.isActive) return
-  await term.barrier().catch(() => {})
+  await term.barrier(CLUSTER).catch(() => {})
 }
 
 /** Returns an offset as the sender numbers it, and records that a reader may begin there. */

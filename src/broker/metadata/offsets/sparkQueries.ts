@@ -3,6 +3,7 @@ import type { Connection } from '../../../remoting/index.ts'
 import {
   type ConsumerOffset,
   offsetOfQueue,
+  type Payer,
   type QueueRef,
   SPARK_QUERIES,
   sparkQueriesAt
@@ -62,7 +63,7 @@ export class SparkQueries {
     if (id === undefined) return null
     const { store, term } = this.#broker
     const { topic, queueId, offset } = pull
-    void this.#record(topic, id, false)
+    void this.#record(topic, id, false, { group: pull.group })
     const last = store.tables.denseForks.of(topic, queueId).at(-1)
     if (last === undefined) return null
     const reader = `${SPARK_READER}${id}`
@@ -109,7 +110,9 @@ export class SparkQueries {
     }
     // A query that has got the true end may be new, and would take a lower one for data loss.
     const mayBeOlder = this.#isAfterFork(queue) && !this.#anonymous.has(connection)
-    const recording = this.#record(queue.topic, id, mayBeOlder)
+    const recording = this.#record(queue.topic, id, mayBeOlder, {
+      account: connection.account ?? ''
+    })
     if (mayBeOlder) await recording
     const backTo = this.#returnOffset(queue, id)
     if (backTo === null || this.#reported.get(keyOf(queue, id)) === backTo) return null
@@ -154,7 +157,12 @@ export class SparkQueries {
   }
 
   /** Records the query in the log, if this member leads. The next request repeats a failure. */
-  #record(topic: string, id: string, mayBeOlder: boolean): Promise<unknown> | undefined {
+  #record(
+    topic: string,
+    id: string,
+    mayBeOlder: boolean,
+    payer: Payer
+  ): Promise<unknown> | undefined {
     const { store, term } = this.#broker
     const { tables } = store
     const key = `${topic}@${id}`
@@ -176,7 +184,7 @@ export class SparkQueries {
       const all = [...SPARK_QUERIES.entries(tables)].sort((a, b) => b[1].seenMs - a[1].seenMs)
       commands.push(...all.slice(QUERIES_MAX - 1).map(([old]) => SPARK_QUERIES.put(old, null)))
     }
-    const writing = Promise.allSettled(commands.map(command => term.execute(command)))
+    const writing = Promise.allSettled(commands.map(command => term.execute(command, payer)))
     this.#writing.set(key, writing)
     return writing.finally(() => this.#writing.delete(key))
   }

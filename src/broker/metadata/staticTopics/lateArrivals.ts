@@ -9,7 +9,7 @@ import {
   response,
   type SendHeader
 } from '../../../protocol/index.ts'
-import type { Store } from '../../../store/index.ts'
+import type { Payer, Store } from '../../../store/index.ts'
 import type { HandlerResult } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 
@@ -63,12 +63,13 @@ export class ForwardDeduplicator {
     arrival: ForwardedMessage,
     store: Store,
     term: LeaderTerm,
+    payer: Payer,
     put: () => HandlerResult
   ): Promise<RemotingCommand | null> {
     let reply: RemotingCommand | null = response(ResponseCode.SUCCESS)
     await this.#mutex.run(arrival.sentOn, async () => {
       // An earlier attempt may still be in flight.
-      await term.barrier()
+      await term.barrier(payer)
       if (!(await isStored(arrival, store))) reply = await put()
     })
     return reply

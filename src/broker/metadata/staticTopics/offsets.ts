@@ -181,7 +181,7 @@ async function updateConsumerOffset(logical: LogicalRequest<RequestOf<'UPDATE_CO
     if (!broker.offsets.order.isInOrder(caller, key))
       return response(ResponseCode.SERVICE_NOT_AVAILABLE, 'the group has a larger offset')
     const mark = { ...queue, offset: resetMarkerOf(segment) }
-    await term.execute({ type: 'setOffsets', offsets: [mark] })
+    await term.execute({ type: 'setOffsets', offsets: [mark] }, { group })
   }
   return await query(segment, { commitOffset: segmentOffset(segment, offset) })
 }

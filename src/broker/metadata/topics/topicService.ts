@@ -305,7 +305,9 @@ export class TopicService {
       const { term } = this.#broker
       await this.#memory.reserving(bytesOfTopic(settings), async () => {
         const topic = isForClient ? await this.#placements(term).admit(settings, true) : settings
-        await this.#audited(name, () => term.execute({ type: 'putTopic', topic, ifAbsent: true }))
+        await this.#audited(name, () =>
+          term.execute({ type: 'putTopic', topic, ifAbsent: true }, { topic: name })
+        )
       })
       const created = this.find(name)
       // The topic was deleted again in the same tick: the caller gets the requested settings, and

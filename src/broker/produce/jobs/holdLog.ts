@@ -1,4 +1,12 @@
-import { holdCommand, holdsOf, type LogHold, type Store } from '../../../store/index.ts'
+import {
+  CLUSTER,
+  holdCommand,
+  holdsOf,
+  type LogHold,
+  mandatory,
+  type Payer,
+  type Store
+} from '../../../store/index.ts'
 import type { DrainStep } from '../../core/drain.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 
@@ -41,6 +49,7 @@ export function isLogHeld(
 export async function holdLog(
   term: LeaderTerm,
   store: Store,
+  payer: Payer,
   position: number,
   forMs: number,
   isForKeys = false
@@ -58,16 +67,16 @@ export async function holdLog(
   const hold = { untilMs, position: start, isForKeys }
   const keyOf = (forKeys: boolean): string => `${untilMs} ${start} ${forKeys}`
   const key = keyOf(isForKeys || open.has(keyOf(true)))
-  const written = open.get(key) ?? write(term, store, hold).finally(() => open.delete(key))
+  const written = open.get(key) ?? write(term, store, payer, hold).finally(() => open.delete(key))
   writing.set(term, open.set(key, written))
   await written
 }
 
-async function write(term: LeaderTerm, store: Store, added: LogHold): Promise<void> {
+async function write(term: LeaderTerm, store: Store, payer: Payer, added: LogHold): Promise<void> {
   const nowMs = store.raft.timeMs()
-  await term.execute(holdCommand(added, 'add'))
+  await term.execute(holdCommand(added, 'add'), mandatory(payer))
   const ended = holdsOf(store.tables).filter(hold => hold.untilMs <= nowMs)
-  await Promise.all(ended.map(hold => term.execute(holdCommand(hold, 'remove'))))
+  await Promise.all(ended.map(hold => term.execute(holdCommand(hold, 'remove'), CLUSTER)))
 }
 
 /** Returns the step that waits for deduplication keys. Their hashes name no group to move to. */

@@ -8,7 +8,7 @@ import type {
   Command,
   MessageInput
 } from '../../../store/index.ts'
-import type { AppendOptions, LeaderTerm } from '../../core/leaderTerm.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { ProduceContext } from '../context.ts'
 import { findMarker, markerRecord } from './markers.ts'
 
@@ -16,7 +16,7 @@ type Needs = Pick<ProduceContext, 'platform' | 'store' | 'storeHost'>
 
 /** Interval for polling an entry whose outcome is unknown, in ms. */
 const OUTCOME_POLL_MS = 100
-const ATOMIC: AppendOptions = { commands: [] }
+const NO_COMMANDS: readonly never[] = []
 
 /** Ends an earlier message in the entry of its successor. */
 export interface Replaced {
@@ -62,7 +62,11 @@ export class MarkedSends {
     const send = new MarkedSend(this, term, name, waiter, store.lookups.endPosition)
     const records = [markerRecord(name, storeHost), message]
     if (replaced !== null) records.unshift(...replaced.markers)
-    const rejection = term.submit(records, replaced ?? ATOMIC, send)
+    const rejection = term.submit(
+      records,
+      { payer: message, commands: replaced?.commands ?? NO_COMMANDS },
+      send
+    )
     if (rejection === null) this.#pending.set(name, send)
     return rejection
   }

@@ -23,9 +23,9 @@ import {
   withFields
 } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
+import { CLUSTER } from '../../../store/index.ts'
 import type { Caller, HandlerResult, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { meterCommand } from '../../core/quotas/index.ts'
 import type { ProduceContext } from '../context.ts'
 import { type SendPath, type StoredSend, sendWith } from '../send/index.ts'
 import type { SendRejection } from '../validation/index.ts'
@@ -132,7 +132,7 @@ export class JobSends {
     if (!isLogHeld(store, endPosition, markerLifeMs(withinMs), !isUnique)) {
       if (!isUnique) return false
       // It precedes the message in the log. If it fails, the next send writes it again.
-      holdLog(term, store, endPosition, markerLifeMs(0)).catch(() => {})
+      holdLog(term, store, CLUSTER, endPosition, markerLifeMs(0)).catch(() => {})
     }
     return path.takeScanned(header, frame, connection, (message, waiter) =>
       this.#marked.append(term, name, message, waiter)
@@ -215,8 +215,11 @@ export class JobSends {
   /** Returns the response to a send that is dropped as a duplicate, and records that. */
   duplicate(first: StoredSend, { account }: Caller): RemotingCommand {
     const { topic, key } = first
-    if (this.#duplicates.isDue(key) && meterCommand(account, MARKER_BYTES, this.#broker) === null)
-      recordDuplicate(this.#broker, topic, key)
+    if (
+      this.#duplicates.isDue(key) &&
+      this.#broker.quotas.commandRejection(account, MARKER_BYTES) === null
+    )
+      recordDuplicate(this.#broker, { account }, topic, key)
     return this.responseOf(first)
   }
 
@@ -256,7 +259,7 @@ export class JobSends {
     const first = await duplicateOf(store, key, ownId)
     if (first !== null)
       return first.key === ownId ? this.responseOf(first) : this.duplicate(first, caller)
-    await holdLog(term, store, store.lookups.endPosition, markerLifeMs(key.withinMs), true)
+    await holdLog(term, store, caller, store.lookups.endPosition, markerLifeMs(key.withinMs), true)
     return await this.storeMarked(term, key.name, request, caller, null)
   }
 }

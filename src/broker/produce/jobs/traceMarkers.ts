@@ -3,7 +3,7 @@
  * depends on them: no request waits for one, and a failover or a full disk may lose it.
  */
 import { decodeStoredMessage, getStoreTimestamp } from '../../../protocol/index.ts'
-import type { Store } from '../../../store/index.ts'
+import type { Payer, Store } from '../../../store/index.ts'
 import type { ProduceContext } from '../context.ts'
 import { markerName, markerRecord, mayHaveMarker, newestMarkers } from './markers.ts'
 
@@ -21,8 +21,14 @@ export interface RecordedFailure {
 }
 
 /** Records that a send was dropped as a duplicate of the message with this id. */
-export function recordDuplicate({ term, storeHost }: Needs, topic: string, id: string): void {
+export function recordDuplicate(
+  { term, storeHost }: Needs,
+  payer: Payer,
+  topic: string,
+  id: string
+): void {
   void term.tryAppend([markerRecord(markerName('duplicate', topic, id), storeHost)], {
+    payer,
     commands: []
   })
 }
@@ -37,7 +43,7 @@ export function recordFailure(
   const names = positions.map(position => markerName('failed', group, String(position)))
   const marker = markerRecord(names.join(' '), storeHost)
   const body = Buffer.from(JSON.stringify([retries, reason.slice(0, REASON_CHARACTERS_MAX)]))
-  void term.tryAppend([{ ...marker, body }], { commands: [] })
+  void term.tryAppend([{ ...marker, body }], { payer: { group }, commands: [] })
 }
 
 /** Resolves to the times at which a message was cancelled, or a duplicate of it was dropped. */

@@ -216,7 +216,7 @@ class Reply {
     const message = validator.input(settings!, header, this.#caller.hostBytes, this.#body)
     const { topic } = message
     const bytes = storedBytes(message)
-    const result = term.tryAppend([message])
+    const result = term.tryAppend([message], { payer: message })
     const outcome =
       typeof result === 'string' ? ({ stored: false, reason: result } as const) : await result
     if (!outcome.stored) {

@@ -47,7 +47,6 @@ const BATCH_MESSAGES_MAX = 32_768
  * message, so a small frame could expand to a gigabyte.
  */
 const BATCH_BYTES_MAX = 12 * 1_048_576
-const ONLY_MESSAGES = {}
 
 /** Stores a single message instead of `LeaderTerm.submitOne`. */
 export type Append = (message: MessageInput, waiter: AppendWaiter) => AppendRejection | null
@@ -120,7 +119,7 @@ export function putBatch(
   waiter.waits = path.validator.properties.waits
   waiter.logical = target.logical
   path.arrived(waiter)
-  const rejected = broker.term.submit(messages, ONLY_MESSAGES, waiter)
+  const rejected = broker.term.submit(messages, { payer: messages[0]! }, waiter)
   if (rejected === null) {
     path.accepted(waiter)
     if (target.usage !== null)

@@ -213,7 +213,7 @@ class GeneralSend {
     if (!isStatic(topic)) return this.#putLocally(topic)
     const arrival = forwardedMessageOf(this.#header)
     if (arrival === null) return this.#putStatic(topic)
-    return this.#arrivals.once(arrival, this.#broker.store, this.#term, () => {
+    return this.#arrivals.once(arrival, this.#broker.store, this.#term, this.#caller, () => {
       // Its queues may have moved while the log was searched.
       const present = this.#broker.topics.find(topic.topicName)
       if (present === undefined) return this.#rejected(noTopic(topic.topicName))

@@ -1,5 +1,5 @@
 import { KeyedMutex, pause } from '../../../platform/index.ts'
-import type { AppendRejection, MessageInput } from '../../../store/index.ts'
+import { type AppendRejection, CLUSTER, type MessageInput } from '../../../store/index.ts'
 import { storeOnce } from '../../core/due/index.ts'
 import type { ProduceContext } from '../context.ts'
 
@@ -45,6 +45,8 @@ export class TransactionCloser {
     const { clock } = platform
     const untilMs = clock.monotonicMs() + config.values.waitTimeMillsInTransactionQueue
     const mark = {
+      // A half message that ends without a copy has paid for one.
+      payer: message ?? CLUSTER,
       commands: [{ type: 'closeTransaction', physicalOffset } as const],
       isSet: () => !store.tables.transactions.has(physicalOffset)
     }

@@ -40,7 +40,9 @@ export const resumeCheck: Handlers<ProduceContext> = {
     const usage = broker.quotas.of(caller.account)
     const overQuota = usage && broker.quotas.storage?.rejection(usage, bytes.length, false)
     if (overQuota) return quotaResponse(overQuota)
-    const outcome = await broker.term.append([message])
+    const outcome = await broker.term.append([{ ...message, account: caller.account }], {
+      payer: caller
+    })
     return outcome.stored
       ? response(ResponseCode.SUCCESS)
       : response(ResponseCode.SYSTEM_ERROR, FAILED)

@@ -265,7 +265,8 @@ export class TransactionChecks {
       physicalOffset: half.physicalOffset,
       times
     }))
-    await this.#term.execute({ type: 'checkTransactions', checks })
+    const senders = query.map(({ half }) => ({ account: half.sentFor || half.sentBy }))
+    await this.#term.execute({ type: 'checkTransactions', checks }, senders)
     signal.throwIfAborted()
     for (const { half, times, producer } of query) {
       const { physicalOffset } = half

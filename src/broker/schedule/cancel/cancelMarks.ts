@@ -132,6 +132,7 @@ export class CancelMarks {
     const { store } = this.#broker
     const [first] = copies
     return {
+      payer: copies.map(({ topic }) => ({ topic })),
       commands: copies.map(({ topic, physicalOffset, stored }) =>
         // The mark can be removed when its delay level has passed this offset.
         cancelledOf(topic).put(
@@ -175,7 +176,8 @@ export class CancelMarks {
       // Consumers will read past them, which advances the members' delivered offsets, so the result
       // is recorded.
       const names = unread.map(({ messageId }) => markerName('cancelled', topic, messageId))
-      await this.#store(names, { commands: [], isSet: () => wasCancelled(store, unread[0]!) }, term)
+      const isSet = () => wasCancelled(store, unread[0]!)
+      await this.#store(names, { payer: { topic }, commands: [], isSet }, term)
       for (const copy of unread) cancelled.add(copy)
     }
     return copies.map(copy => {
@@ -324,7 +326,7 @@ export class CancelMarks {
         const isDeleted =
           Number(key) < Math.max(tables.keptFrom(0), tables.topicEpochs.startOf(topic))
         if (removed.length < SWEEP_MAX && (hasLeft || isDeleted))
-          removed.push(term.execute(cancelledOf(topic).put(key, null)))
+          removed.push(term.execute(cancelledOf(topic).put(key, null), { topic }))
       }
     await Promise.all(removed)
     if (removed.length === SWEEP_MAX) this.#sweepMs = 0

@@ -337,7 +337,13 @@ export class CancelService implements Feature<ScheduleContext> {
     const { store, term, config } = this.#broker
     const forMs = config.values.cancelReservedTime * MS_PER_HOUR
     if (copies.length === 0 || forMs === 0) return
-    await holdLog(term, store, Math.min(...copies.map(copy => copy.physicalOffset)), forMs)
+    await holdLog(
+      term,
+      store,
+      { topic: copies[0]!.topic },
+      Math.min(...copies.map(copy => copy.physicalOffset)),
+      forMs
+    )
   }
 
   async #deliverNow(request: RequestOf<'DELIVER_NOW'>, caller: Caller): Promise<RemotingCommand> {

@@ -10,10 +10,10 @@ import {
   response,
   SystemTopic
 } from '../../../protocol/index.ts'
+import { mandatory } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import { storeOnce } from '../../core/due/index.ts'
 import type { Caller, Handlers } from '../../core/handler.ts'
-import { meterCommand, quotaResponse } from '../../core/quotas/index.ts'
 import {
   type EarlierSend,
   lastSent,
@@ -21,7 +21,7 @@ import {
   uniqueSearchStartMs
 } from '../../produce/jobs/duplicates.ts'
 import { holdLog } from '../../produce/jobs/holdLog.ts'
-import { earlierMarker, findMarker, MARKER_BYTES, markerName } from '../../produce/jobs/markers.ts'
+import { earlierMarker, findMarker, markerName } from '../../produce/jobs/markers.ts'
 import { asSend, type JobSends, NO_ID, propertiesOfSend } from '../../produce/jobs/sendJob.ts'
 import type { ScheduleContext } from '../context.ts'
 import type { TimerService } from '../timer/index.ts'
@@ -86,7 +86,7 @@ export class UniqueSends {
     const { priority = null, deduplicationKey: key, mode, keepsQueue, ends } = request.header
     const isLookup = request.header.lookUpOnly === true && mode === 'DEBOUNCE'
     term.throwIfEnded()
-    if (!isLookup) await holdLog(term, store, store.lookups.endPosition, markerLifeMs(0))
+    if (!isLookup) await holdLog(term, store, caller, store.lookups.endPosition, markerLifeMs(0))
     const write = (replacement: Replacement | null): Promise<RemotingCommand | null> => {
       if (isLookup) return this.#replaceOnly(replacement, caller)
       const routed = asSend(request, priority ?? replacement?.queueId ?? null)
@@ -124,12 +124,11 @@ export class UniqueSends {
     const broker = this.#broker
     const [marker] = replacement?.markers ?? []
     if (replacement === null || marker === undefined) return response(ResponseCode.QUERY_NOT_FOUND)
-    const overQuota = meterCommand(caller.account, MARKER_BYTES, broker)
-    if (overQuota !== null) return quotaResponse(overQuota)
     const { term } = broker
     const stored = storeOnce(broker, term, replacement.markers, {
+      payer: caller,
       commands: replacement.commands,
-      isSet: () => term.barrier().then(isTrue, () => false)
+      isSet: () => term.barrier(mandatory(caller)).then(isTrue, () => false)
     })
     if (typeof stored !== 'string' && (await stored)) return response(ResponseCode.QUERY_NOT_FOUND)
     term.throwIfEnded()

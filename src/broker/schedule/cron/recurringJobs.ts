@@ -23,7 +23,7 @@ import {
   TopicPerm,
   UniqueKeyGenerator
 } from '../../../protocol/index.ts'
-import { type MessageInput, QuotaUsage } from '../../../store/index.ts'
+import { CLUSTER, type MessageInput, QuotaUsage } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Drain, DrainStep } from '../../core/drain.ts'
 import type { Feature } from '../../core/feature.ts'
@@ -132,7 +132,7 @@ export class RecurringJobs implements Feature<ScheduleContext> {
     }
     for (const name of jobNames(this.#broker.store.tables).sort(compareText))
       if (drain.hasTime() && (await drain.term.get(Ticker).moveOut(name, copy)))
-        await drain.term.execute(drain.moved(KIND, 1))
+        await drain.term.execute(drain.moved(KIND, 1), CLUSTER)
   }
 
   handlers(): Handlers<ScheduleContext> {

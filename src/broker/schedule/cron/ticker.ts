@@ -1,6 +1,12 @@
 import type { Sender } from '../../../access/index.ts'
 import { pushTo, reasonOf } from '../../../platform/index.ts'
-import { type MessageInput, QuotaUsage } from '../../../store/index.ts'
+import {
+  CLUSTER,
+  type MessageInput,
+  mandatory,
+  type Payer,
+  QuotaUsage
+} from '../../../store/index.ts'
 import { AT_ONCE, type DueJob, DueQueue, DueWork, RETRY_MS } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { forwardIfQueueMoved } from '../../metadata/staticTopics/lateMessages.ts'
@@ -65,6 +71,8 @@ type TickOf = (job: JobDefinition, atMs: number) => MessageInput | SendRejection
 
 /** A change of one job in the log. */
 interface Change {
+  /** By default, the senders of the ticks pay. */
+  readonly payer?: Payer
   readonly name: string
   commands: ReturnType<typeof putTime>[]
 }
@@ -146,7 +154,7 @@ export class Ticker {
         TIMING.every(field => before?.[field] === job[field])
       const nextMs = stays ? plannedMs : nextTickMs(job, nowMs)
       if (nextMs === null) throw new ScheduleError(NO_TICK_LEFT)
-      await this.#change(name, job, nextMs)
+      await this.#change(name, job, nextMs, payerOf(job))
       return nextMs
     })
   }
@@ -156,7 +164,7 @@ export class Ticker {
     return this.#work.exclusively(async () => {
       const job = definitionOf(this.#broker.store.tables, name)
       if (job !== null) checkOwner(this.#broker.gate, sender, job)
-      return await this.#change(name, null, null)
+      return await this.#change(name, null, null, mandatory(payerOf(job)))
     })
   }
 
@@ -182,7 +190,7 @@ export class Ticker {
       const name = jobName(job.topic, job.key)
       // An earlier attempt has stored it, or its application has defined it again.
       if (definitionOf(this.#broker.store.tables, name) !== null) return true
-      return admits() && (await this.#change(name, job, nextMs))
+      return admits() && (await this.#change(name, job, nextMs, mandatory(payerOf(job))))
     })
   }
 
@@ -199,13 +207,18 @@ export class Ticker {
   }
 
   /** Resolves to whether anything was written. */
-  async #change(name: string, job: JobDefinition | null, nextMs: number | null): Promise<boolean> {
+  async #change(
+    name: string,
+    job: JobDefinition | null,
+    nextMs: number | null,
+    payer: Payer = CLUSTER
+  ): Promise<boolean> {
     const { store } = this.#broker
     const commands =
       job === null ? removalOf(name) : [putDefinition(name, job), putTime(name, nextMs)]
     if (areSet(store.tables, commands)) return false
     const before = definitionOf(store.tables, name)
-    await this.#work.deliverAll(this.#changeJob, [{ name, commands }])
+    await this.#work.deliverAll(this.#changeJob, [{ name, commands, payer }])
     if (before !== null) this.#removed(name, before)
     if (job !== null) this.usage.add(job.owner, job.weight)
     if (nextMs !== null) this.#due.add(nextMs, name)
@@ -353,9 +366,10 @@ export class Ticker {
     return message
   }
 
-  readonly #markOf: DueJob<Change>['markOf'] = changes => {
+  readonly #markOf: DueJob<Change>['markOf'] = (changes, messages) => {
     const commands = changes.flatMap(change => change.commands)
-    return { commands, isSet: () => areSet(this.#broker.store.tables, commands) }
+    const payer = changes[0]?.payer ?? messages.filter(message => message !== null)
+    return { payer, commands, isSet: () => areSet(this.#broker.store.tables, commands) }
   }
 
   readonly #tickJob: DueJob<Change> = {
@@ -394,4 +408,8 @@ function removalOf(name: string): Change['commands'] {
 function isMissed(job: JobDefinition, atMs: number, nowMs: number): boolean {
   if (job.missedTicks !== 'skip') return false
   return nowMs - atMs > MISFIRE_MS || (nextTickMs(job, atMs) ?? Number.POSITIVE_INFINITY) <= nowMs
+}
+
+function payerOf(job: JobDefinition | null): Payer {
+  return job === null || accountOf(job) === undefined ? CLUSTER : { account: job.owner }
 }

@@ -134,17 +134,21 @@ export class DelayLevel {
     return staying < 0 ? units.length : staying
   }
 
-  #markOf(delayed: readonly Delayed[]): ReturnType<DueJob<Delayed>['markOf']> {
+  #markOf(
+    delayed: readonly Delayed[],
+    messages: readonly (MessageInput | null)[]
+  ): ReturnType<DueJob<Delayed>['markOf']> {
     const level = this.#level
     const offset = delayed.at(-1)!.offset + 1
     return {
+      payer: messages.filter(message => message !== null),
       commands: [{ type: 'delayProgress', level, offset }],
       isSet: () => this.#broker.store.tables.delayProgress(level) >= offset
     }
   }
 
   readonly #delivery: DueJob<Delayed> = {
-    markOf: delayed => this.#markOf(delayed),
+    markOf: (delayed, messages) => this.#markOf(delayed, messages),
     positionOf: delayed => delayed.physicalOffset,
     messageOf: async delayed => {
       const { physicalOffset } = delayed
@@ -158,7 +162,7 @@ export class DelayLevel {
   readonly #move: DueJob<Delayed> = {
     moves: true,
     markerOf: message => relocatedMarker(this.#broker, message),
-    markOf: delayed => this.#markOf(delayed),
+    markOf: (delayed, messages) => this.#markOf(delayed, messages),
     positionOf: delayed => delayed.physicalOffset,
     messageOf: async ({ physicalOffset, tagsCode }) => {
       const { store, storeHost } = this.#broker

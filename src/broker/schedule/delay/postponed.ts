@@ -1,4 +1,4 @@
-import { numberLists, ValueMap } from '../../../store/index.ts'
+import { CLUSTER, numberLists, ValueMap } from '../../../store/index.ts'
 import { AT_ONCE, type DueJob, DueWork, NEVER } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { deliveryAt } from '../../produce/validation/delivery.ts'
@@ -54,7 +54,7 @@ export class PostponedDelays {
       'LMQ3075: Delayed message cannot be read; it is delivered once it is repaired',
       location
     )
-    await this.#term.execute(POSTPONED.put(String(physicalOffset), [level, offset]))
+    await this.#term.execute(POSTPONED.put(String(physicalOffset), [level, offset]), CLUSTER)
     this.#work.wakeAt(store.raft.timeMs() + POLL_INTERVAL_MS)
   }
 
@@ -78,7 +78,8 @@ export class PostponedDelays {
       const message = await deliveryAt(this.#broker, physicalOffset)
       return message === 'unreadable' ? 'skip' : message
     },
-    markOf: items => ({
+    markOf: (items, messages) => ({
+      payer: messages.filter(message => message !== null),
       commands: items.map(({ physicalOffset }) => POSTPONED.put(String(physicalOffset), null)),
       isSet: () => !this.has(items[0]!.physicalOffset)
     })

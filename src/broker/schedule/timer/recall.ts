@@ -11,7 +11,7 @@ import {
   responseTo,
   TopicPerm
 } from '../../../protocol/index.ts'
-import { FLAG_VALUES, findTimers, type Store, ValueMap } from '../../../store/index.ts'
+import { CLUSTER, FLAG_VALUES, findTimers, type Store, ValueMap } from '../../../store/index.ts'
 import { recordedGroups } from '../../cluster/registration/storedGroups.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Handlers } from '../../core/handler.ts'
@@ -37,7 +37,7 @@ export function mayHaveMoved({ tables, storeClock }: Store, dueMs: number): bool
 
 /** Makes recalls also search the other groups. Rejects like `LeaderTerm.execute`. */
 export async function recordMovedTimers(term: LeaderTerm, { tables }: Store): Promise<void> {
-  if (!MOVED_TIMERS.has(tables, '')) await term.execute(MOVED_TIMERS.put('', true))
+  if (!MOVED_TIMERS.has(tables, '')) await term.execute(MOVED_TIMERS.put('', true), CLUSTER)
 }
 
 /**

@@ -173,7 +173,8 @@ export class TimedDeliveries {
     )
   }
 
-  readonly #markOf = (timers: readonly TimerRef[]): Mark => timersDone(this.#broker.store, timers)
+  readonly #markOf: DueJob<TimerRef>['markOf'] = (timers, messages) =>
+    timersDone(this.#broker.store, timers, messages)
 
   readonly #delivery: DueJob<TimerRef> = {
     readsMax: READS_MAX,
@@ -208,9 +209,15 @@ export class TimedDeliveries {
 }
 
 /** Returns the mark that ends pending timers. */
-export function timersDone({ lookups }: Store, timers: readonly TimerRef[]): Mark {
+export function timersDone(
+  { lookups }: Store,
+  timers: readonly TimerRef[],
+  messages: readonly (MessageInput | null)[]
+): Mark {
   const first = timers.slice(0, 1)
   return {
+    // A timer that ends without a copy has paid for one.
+    payer: messages.filter(message => message !== null),
     commands: [{ type: 'timersDone', timers }],
     isSet: async () => (await lookups.pendingTimers(first).catch(() => first)).length === 0
   }

@@ -80,7 +80,7 @@ export class TimerService {
     markers: readonly MessageInput[]
   ): Promise<void> {
     const broker = this.#broker
-    const mark = timersDone(broker.store, timers)
+    const mark = timersDone(broker.store, timers, [])
     const stored = storeOnce(broker, term, markers, mark, { moves: true })
     if (typeof stored !== 'string' && (await stored)) return
     term.throwIfEnded()
@@ -95,7 +95,7 @@ export class TimerService {
     const broker = this.#broker
     const deliveries = broker.term.get(TimedDeliveries)
     const job: DueJob<TimerRef> = {
-      markOf: done => timersDone(broker.store, done),
+      markOf: (done, messages) => timersDone(broker.store, done, messages),
       messageOf: ({ position }) => earlyDeliveryAt(broker, position)
     }
     return await deliveries.exclusively(timers, async pending => {

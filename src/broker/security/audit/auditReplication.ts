@@ -7,9 +7,9 @@ import {
   ResponseCode,
   requestOf
 } from '../../../protocol/index.ts'
+import { mandatory, type Payer } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { chargeCommand, meterCommand } from '../../core/quotas/index.ts'
 import { appendCommandsOf, headOf, OPEN_EVENTS, replicated } from './auditLog.ts'
 
 /** Maximum number of a stream's events that wait for a leader. */
@@ -64,14 +64,15 @@ export class AuditReplication implements AuditCopies {
     if (!gate.isOn || stream === 'bulk' || !term.isActive) return
     const open = OPEN_EVENTS.put(event.id, { stream, event: replicated(event, stream) })
     // Whatever rejects this command also rejects the change.
-    term.execute(open).catch(() => {})
+    term.execute(open, this.#payer(event)).catch(() => {})
   }
 
   ended(event: AuditEvent, stream: AuditStream, isKept: boolean): void {
     const { gate, term } = this.#broker
     if (!gate.isOn) return
     if (isKept) this.#enqueue(replicated(event, stream), stream)
-    else if (stream !== 'bulk') term.execute(OPEN_EVENTS.put(event.id, null)).catch(() => {})
+    else if (stream !== 'bulk')
+      term.execute(OPEN_EVENTS.put(event.id, null), this.#payer(event)).catch(() => {})
   }
 
   /** Closes the events that earlier leaders have left open, with the outcome `unknown`. */
@@ -95,25 +96,24 @@ export class AuditReplication implements AuditCopies {
 
   /** Resolves when the events are committed. Leader only. Rejects as `LeaderTerm.execute`. */
   async append(stream: AuditStream, reported: readonly AuditEvent[]): Promise<void> {
-    const { term, store } = this.#broker
-    const events = reported.filter(event => this.#meter(event, stream))
+    const { term, store, quotas } = this.#broker
     const sequences = term.find(Sequences) ?? term.hold(new Sequences())
-    const last = sequences.get(stream) ?? headOf(store.tables, stream)
-    sequences.set(stream, last + events.length)
-    const commands = events.flatMap((event, at) => [
-      ...appendCommandsOf(stream, last + 1 + at, event),
-      ...(stream === 'bulk' ? [] : [OPEN_EVENTS.put(event.id, null)])
-    ])
-    await Promise.all(commands.map(command => term.execute(command)))
+    const writes = reported.flatMap(event => {
+      // The flood of an account that has filled its storage stays in its member's file.
+      const bytes = JSON.stringify(event).length
+      if (stream === 'bulk' && quotas.commandRejection(this.payerOf(event), bytes)) return []
+      const sequence = 1 + (sequences.get(stream) ?? headOf(store.tables, stream))
+      sequences.set(stream, sequence)
+      return [
+        ...appendCommandsOf(stream, sequence, event),
+        ...(stream === 'bulk' ? [] : [OPEN_EVENTS.put(event.id, null)])
+      ].map(command => term.execute(command, this.#payer(event)))
+    })
+    await Promise.all(writes)
   }
 
-  /** Counts an event for its account. Returns false if it stays in its member's file only. */
-  #meter(event: AuditEvent, stream: AuditStream): boolean {
-    const [payer, bytes] = [this.payerOf(event), JSON.stringify(event).length]
-    // An account that has filled its storage must not go on with a flood of events.
-    if (stream === 'bulk') return meterCommand(payer, bytes, this.#broker) === null
-    chargeCommand(payer, bytes, this.#broker)
-    return true
+  #payer(event: AuditEvent): Payer {
+    return mandatory({ account: this.payerOf(event) })
   }
 
   #enqueue(event: AuditEvent, stream: AuditStream): void {

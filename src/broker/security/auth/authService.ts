@@ -12,7 +12,7 @@ import {
 } from '../../../access/index.ts'
 import { Mutex } from '../../../platform/index.ts'
 import { AclInfo, compareText, type PolicyInfo, UserInfo } from '../../../protocol/index.ts'
-import { FLAG_VALUES, type PutValue, ValueMap } from '../../../store/index.ts'
+import { CLUSTER, FLAG_VALUES, type PutValue, ValueMap } from '../../../store/index.ts'
 import { type MetadataKind, valueKind } from '../../core/clusterMetadata/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
@@ -274,7 +274,7 @@ export class AuthService implements Accounts {
       if (INITIALIZED.has(this.#broker.store.tables, username)) continue
       const value = userValue(parseUser({ username, password, userType: 'Super' }))
       if (await clusterMetadata.initialize(term, USER, username, value)) created(username)
-      await term.execute(INITIALIZED.put(username, true))
+      await term.execute(INITIALIZED.put(username, true), CLUSTER)
     }
     const { authenticationEnabled, authorizationEnabled } = this.#broker.config.values
     if ((authenticationEnabled || authorizationEnabled) && this.users('').length === 0)

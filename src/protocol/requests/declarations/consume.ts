@@ -96,13 +96,17 @@ export const consumeRequests = {
     response: { pollingNum: int },
     permission: { ...consuming, actions: READ }
   }),
-  ACK_MESSAGE: define(200_051, ['leader', 'writes', 'errorCode', 'repeatable', 'claimsNothing'], {
-    fields: receipt,
-    permission: byHandle
-  }),
+  ACK_MESSAGE: define(
+    200_051,
+    ['leader', 'writes', 'errorCode', 'repeatable', 'claimsNothing', 'preservesWork'],
+    {
+      fields: receipt,
+      permission: byHandle
+    }
+  ),
   BATCH_ACK_MESSAGE: define(
     200_151,
-    ['leader', 'writes', 'errorCode', 'repeatable', 'claimsNothing'],
+    ['leader', 'writes', 'errorCode', 'repeatable', 'claimsNothing', 'preservesWork'],
     {
       body: bodies.BatchAckMessageRequestBody,
       permission: {
@@ -119,7 +123,7 @@ export const consumeRequests = {
    */
   ACK_LITE_MESSAGES: define(
     710_100,
-    ['leader', 'writes', 'errorCode', 'repeatable', 'claimsNothing'],
+    ['leader', 'writes', 'errorCode', 'repeatable', 'claimsNothing', 'preservesWork'],
     {
       fields: ofTopic,
       permission: consuming
@@ -150,7 +154,7 @@ export const consumeRequests = {
    * the same `attemptId` store one copy. `delayMs` replaces the delay level, and with `isDeferred`
    * the delivery does not count.
    */
-  CONSUMER_SEND_MSG_BACK: define(36, ['leader', 'writes', 'silenceForGo'], {
+  CONSUMER_SEND_MSG_BACK: define(36, ['leader', 'writes', 'silenceForGo', 'preservesWork'], {
     fields: {
       ...{ offset: long, group: text, delayLevel: int, originMsgId: optText, originTopic: optText },
       ...{ unitMode: flag, maxReconsumeTimes: optInt, Owner: optText },

@@ -86,7 +86,7 @@ export const sendRequests = {
     response: { msgId: text, MSG_REGION: optText },
     permission: { actions: PUB, topic: 'topic', text: OTHER_ACCOUNTS }
   }),
-  END_TRANSACTION: define(37, ['leader', 'writes', 'errorCode', 'repeatable'], {
+  END_TRANSACTION: define(37, ['leader', 'writes', 'errorCode', 'repeatable', 'preservesWork'], {
     fields: {
       ...half,
       topic: optText,
@@ -150,7 +150,7 @@ export const sendRequests = {
     }
   ),
   /** Stores a gateway's messages and values. It is idempotent for a given `sequence`. */
-  GATEWAY_STORE: define(710_020, ['leader', 'writes', 'errorCode', 'repeatable'], {
+  GATEWAY_STORE: define(710_020, ['leader', 'writes', 'errorCode', 'repeatable', 'preservesWork'], {
     responseBody: bodies.GatewayStored,
     permission: servers
   }),

@@ -1,8 +1,10 @@
 // tier: thorough (simulates minutes of a cluster)
+
 import t from 'tap'
 import type { Broker } from '../../../../src/broker/index.ts'
 import { forEachConcurrently } from '../../../../src/platform/index.ts'
 import { type RemotingCommand, RequestCode, requestOf } from '../../../../src/protocol/index.ts'
+import { CLUSTER } from '../../../../src/store/index.ts'
 import { withGroups } from './simulatedGroups.ts'
 
 const [GROUPS, TOPICS] = process.env['LARGE'] === '1' ? [16, 10_000] : [3, 600]
@@ -18,7 +20,7 @@ async function fill(
   const { brokerName } = config.settings
   await forEachConcurrently(Array(count).keys(), async i => {
     const topic = { ...topics.find(brokerName)!, topicName: `${brokerName}${i}` }
-    await term.execute({ type: 'putTopic', topic })
+    await term.execute({ type: 'putTopic', topic }, CLUSTER)
     const list = { namespace: 'ORDER_TOPIC_CONFIG', key: topic.topicName, value: `${brokerName}:1` }
     await client.invoke(
       config.settings.nameServers[0]!,

@@ -12,7 +12,7 @@ import {
   response,
   signed
 } from '../../../../src/protocol/index.ts'
-import { REQUEST_MODES } from '../../../../src/store/index.ts'
+import { CLUSTER, REQUEST_MODES } from '../../../../src/store/index.ts'
 import { ADMIN, withGroups } from './simulatedGroups.ts'
 
 const inner = (secretKey: string) => ({
@@ -35,7 +35,7 @@ const usersOf = ({ auth }: Broker): string =>
 
 /** Writes a user without a version, as 0.4.0 does. */
 const putOldUser = (broker: Broker, username: string, password = 'old') =>
-  broker.term.execute(userCommands({ username, password }, undefined)[0]!)
+  broker.term.execute(userCommands({ username, password }, undefined)[0]!, CLUSTER)
 
 t.test(
   'a group that is new, or was down, takes over changes and deletions',

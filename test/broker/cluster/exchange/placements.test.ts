@@ -1,4 +1,5 @@
 // tier: thorough (simulates a cluster for each test)
+
 import t from 'tap'
 import { RegistrationRequests } from '../../../../src/broker/cluster/registration/requests.ts'
 import {
@@ -18,7 +19,7 @@ import {
   ResponseCode,
   request
 } from '../../../../src/protocol/index.ts'
-import type { TopicSettings } from '../../../../src/store/index.ts'
+import { CLUSTER, type TopicSettings } from '../../../../src/store/index.ts'
 import { type SimulatedGroups, withGroups } from './simulatedGroups.ts'
 
 const ORDERED = {
@@ -99,7 +100,7 @@ t.test(
     }
     await c.run('updateTopic -c C -t Fifo')
     t.same(b.topics.find('Fifo')?.attributes, { 'message.type': 'FIFO' })
-    await b.term.execute({ type: 'putTopic', topic: newTopic('Compacted', 1) })
+    await b.term.execute({ type: 'putTopic', topic: newTopic('Compacted', 1) }, CLUSTER)
     await c.pause(3_000)
     t.match(await c.run('check', 1), /LMQ4065.*Compacted@/, 'as 0.4.0 may have left it')
   })

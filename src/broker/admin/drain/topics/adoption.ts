@@ -15,7 +15,7 @@ import {
   TopicPerm,
   topicKindOf
 } from '../../../../protocol/index.ts'
-import type { Store, TopicSettings } from '../../../../store/index.ts'
+import { CLUSTER, type Store, type TopicSettings } from '../../../../store/index.ts'
 import type { Feature } from '../../../core/feature.ts'
 import type { Caller } from '../../../core/handler.ts'
 import type { LeaderTerm } from '../../../core/leaderTerm.ts'
@@ -70,10 +70,13 @@ async function adopt(
     )
   }
   if (isCompacted(offered.attributes) && topics.find(name)!.keepsTombstones !== true)
-    await term.execute({
-      type: 'putTopic',
-      topic: { ...topics.find(name)!, keepsTombstones: true }
-    })
+    await term.execute(
+      {
+        type: 'putTopic',
+        topic: { ...topics.find(name)!, keepsTombstones: true }
+      },
+      CLUSTER
+    )
   await startAtFirstOffsets(term, store, topics.find(name)!, groups)
   const settings = topics.find(name)!
   if (opens === true) {
@@ -113,7 +116,7 @@ function storeValues(
 ): Promise<RemotingCommand> {
   return topics.holds.during([topic], async hold => {
     hold.isSealed = true
-    await term.barrier()
+    await term.barrier(CLUSTER)
     // Only a checkpoint changes the table of keys.
     await store.checkpoint()
     const values = new Set(decodeStoredMessages(body ?? Buffer.alloc(0)))
@@ -127,7 +130,7 @@ function storeValues(
       original: undefined
     }))
     return await storeInEntries(term, inputs, async part => {
-      const result = await term.append(part, { commands: [] })
+      const result = await term.append(part, { payer: CLUSTER, commands: [] })
       return result.stored ? null : result.reason
     })
   })

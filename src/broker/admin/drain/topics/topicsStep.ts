@@ -11,7 +11,7 @@ import {
   type StoredMessage,
   TopicPerm
 } from '../../../../protocol/index.ts'
-import type { TopicSettings } from '../../../../store/index.ts'
+import { CLUSTER, type TopicSettings } from '../../../../store/index.ts'
 import { Placements } from '../../../cluster/registration/index.ts'
 import { batchesOf, type Drain, type DrainStep } from '../../../core/drain.ts'
 import type { Feature } from '../../../core/feature.ts'
@@ -125,7 +125,7 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
       await this.#offer(drain, plan, { opens: !plan.isOrdered })
       if (!plan.isOrdered) created += 1
     })
-    if (created > 0) await drain.term.execute(drain.moved(TOPICS, created))
+    if (created > 0) await drain.term.execute(drain.moved(TOPICS, created), CLUSTER)
     const mayHold = ordered.length > 0 && (await this.#mayHold(ordered))
     if (mayHold && holds.offers === offers && drain.hasTime())
       await this.#handOver(drain, ordered).finally(() => this.lead(drain.term))
@@ -188,7 +188,7 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
       let consumed: Plan[] = []
       for (;;) {
         hold.isSealed = true
-        await term.barrier()
+        await term.barrier(CLUSTER)
         consumed = await this.#consumed(drain, plans)
         // A handler that sends to a held topic cannot finish before that one has moved.
         if (consumed.length === plans.length || clock.monotonicMs() >= untilMs) break
@@ -213,7 +213,7 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
         // An entry that has timed out may still be committed, and no send may follow it.
         while (
           term.isActive &&
-          (await term.barrier().then(
+          (await term.barrier(CLUSTER).then(
             () => false,
             () => true
           ))
@@ -258,7 +258,7 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
       const unfinished = this.#unfinished()
       if (unfinished.length === 0) return
       // A deposed leader must not repeat a switch.
-      await term.barrier()
+      await term.barrier(CLUSTER)
       const readers = readersOf(
         broker,
         unfinished.map(({ topicName }) => topicName)
@@ -271,8 +271,8 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
         const keys = broker.store.tables.compacted.keysOf(topic.topicName)
         await Promise.all([
           this.#change(term, topic, { successor: { ...topic.successor!, isFinished: true } }),
-          term.execute(drain.moved(TOPICS, 1)),
-          keys > 0 && term.execute(drain.moved(KEYS, keys))
+          term.execute(drain.moved(TOPICS, 1), CLUSTER),
+          keys > 0 && term.execute(drain.moved(KEYS, keys), CLUSTER)
         ])
       }
     })
@@ -358,6 +358,6 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
   ): Promise<void> {
     const present = this.#broker.topics.find(topicName)
     if (present === undefined) throw new Error(`${topicName} was deleted`)
-    await term.execute({ type: 'putTopic', topic: { ...present, ...change } })
+    await term.execute({ type: 'putTopic', topic: { ...present, ...change } }, CLUSTER)
   }
 }
