@@ -7,6 +7,7 @@ import { Machine, type SimProcess } from '../sim/machine.ts'
 import { hostNameOf, SimNetwork } from '../sim/network.ts'
 import { Scheduler } from '../sim/scheduler.ts'
 import { LogRecorder } from '../sim/simLogger.ts'
+import { checkCharges } from './charges.ts'
 
 export const CLUSTER = 'C'
 export const NAME_SERVER = '10.0.0.20:9876'
@@ -122,7 +123,10 @@ export class ModelCluster {
       if (!this.layout.hasQuota) continue
       await this.scheduler.delay(POLL_MS)
       await leader.quotas.change(ACCOUNT.accessKey, () => ({
-        sendMessagesPerSecond: SENDS_PER_SECOND
+        sendMessagesPerSecond: SENDS_PER_SECOND,
+        // A super user owns its topics and groups only if it has quotas for them.
+        topics: 1_000,
+        groups: 1_000
       }))
     }
   }
@@ -225,8 +229,11 @@ export class ModelCluster {
       onFatal: reason => this.#fail(`${process.name} ended: ${reason}`),
       adapters: {
         openState: directory => machine.state.open(directory),
-        openNode: (options, ...rest) =>
-          openRaft({ ...options, platform: { ...platform, clock: logClock } }, ...rest)
+        openNode: (options, source, state) => {
+          if (this.layout.hasQuota)
+            checkCharges(state, () => this.#running.get(machine), this.#fail)
+          return openRaft({ ...options, platform: { ...platform, clock: logClock } }, source, state)
+        }
       }
     })
     await broker.start()

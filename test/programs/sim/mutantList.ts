@@ -1233,5 +1233,23 @@ export const MUTANTS: readonly Mutant[] = [
     'const others = otherPlacements(this.#broker, name)',
     'const others = new Map()'
   ),
+  one(
+    'Q1',
+    'a command is not charged',
+    'test',
+    'store/append/appender.js',
+    'batch.addCommand(command, waiter);',
+    'batch.addCommand(command, waiter); batch.takeUncharged();',
+    { test: 'programs/model/charges.test.js' }
+  ),
+  one(
+    'Q2',
+    'no account pays for acknowledgements',
+    'test',
+    'broker/consume/pop/inFlight.js',
+    'execute(command, command.acks)',
+    'execute(command, [])',
+    { test: 'programs/model/charges.test.js' }
+  ),
   ...FORMER_BUGS
 ]
