@@ -55,6 +55,7 @@ const LEVELS = [
     features: {
       drain: 'the drain of a broker group',
       sortedObjects: 'objects that are sorted by topic and queue',
+      boundSendIds: 'send ids that belong to an account',
       expiredOffsets: 'the removal of expired offsets'
     },
     capability: Capability.level4,

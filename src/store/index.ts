@@ -12,7 +12,7 @@ export {
 export { StoreError } from './append/failures.ts'
 export { TOPIC_NAME_BYTES_MAX } from './append/messageChecks.ts'
 export type { OffsetCommitOptions } from './append/offsetCommits.ts'
-export type { SendPosition } from './append/sendIds.ts'
+export { bindSendId, type SendPosition } from './append/sendIds.ts'
 export type { Applied } from './applied.ts'
 export type { BackupSource } from './backup/backupCopy.ts'
 export { type BackupTarget, folderTarget } from './backup/backupTarget.ts'

@@ -28,7 +28,7 @@ export function mandatory(payer: Payer): readonly Party[] {
   return 'length' in payer ? payer : [payer]
 }
 
-/** Sees each byte that the leader accepts for the log. It runs within appends: it must not write. */
+/** Sees each byte that the leader accepts for the log. It must not write itself. */
 export interface Meter {
   /** Returns whether a command of this size may be written. */
   admits(payer: Payer, bytes: number): boolean

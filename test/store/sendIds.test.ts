@@ -1,7 +1,7 @@
 // tier: fast
 import { deepStrictEqual } from 'node:assert'
 import t from 'tap'
-import { RecentSends } from '../../src/store/append/sendIds.ts'
+import { bindSendId, RecentSends } from '../../src/store/append/sendIds.ts'
 import { generator } from '../helpers/generator.ts'
 
 t.test('exactly the latest sends are found, in whatever order they were numbered', async t => {
@@ -25,4 +25,23 @@ t.test('exactly the latest sends are found, in whatever order they were numbered
     found += Number(isKept)
   }
   t.ok(found > 500 && found < 4_500, 'both outcomes occurred')
+})
+
+t.test("an account's flood does not displace the latest ids of others", async t => {
+  const sends = new RecentSends(24)
+  const idOf = (account: string, sequence: number, producerId = 1) => {
+    const id = { producerId, sequence }
+    bindSendId(id, account)
+    return id
+  }
+  const ids = [
+    ...Array.from({ length: 30 }, (_, at) => idOf('bank', at)),
+    idOf('mail', 2 ** 40),
+    ...Array.from({ length: 500 }, (_, at) => idOf('shop', at * 2 ** 31, 1 + at))
+  ]
+  for (const [at, { producerId, sequence }] of ids.entries()) sends.add(producerId, sequence, at, 1)
+  t.strictSame(
+    [26, 29, 30, 31, 530].map(at => sends.find(ids[at]!)?.physicalOffset),
+    [26, 29, 30, undefined, 530]
+  )
 })

@@ -6,6 +6,7 @@
  *   (u48 producer id · u48 sequence · u32 offset in the entry's body · u16 messages) …
  */
 
+import { crc32 } from 'node:zlib'
 import type { SendId } from '../../protocol/index.ts'
 import { encodeCommand, TRAILER_LENGTH_BYTES } from '../tables/commandCodec.ts'
 import type { Command } from '../tables/commands.ts'
@@ -24,6 +25,12 @@ const SENDS_MAX = 262_144
 /** Number of a producer's later sends that a search passes, which limits its time. */
 const SEARCHED_SENDS_MAX = 65_536
 
+/** A bound sequence has the number of its account's share above this, from 1 to SHARES_MAX. */
+const SEQUENCES = 2 ** 32
+const SHARES_MAX = 65_535
+/** Size of the reserve, relative to its buffer. */
+const RESERVE_FRACTION = 0.25
+
 /** Columns of a row. HIGHEST is the producer's highest sequence so far, PREVIOUS its last row. */
 const [PRODUCER, SEQUENCE, HIGHEST, PREVIOUS, POSITION, MESSAGES, COLUMNS] = [0, 1, 2, 3, 4, 5, 6]
 
@@ -32,6 +39,13 @@ export interface SendPosition {
   /** Log position of its first message. The others follow it. */
   readonly physicalOffset: number
   readonly messages: number
+}
+
+/** Changes a client's id into one of its account, by which every member knows its share. */
+export function bindSendId(id: { producerId: number; sequence: number }, account: string): void {
+  const hash = crc32(account)
+  id.producerId = 1 + ((id.producerId + hash + Math.floor(id.sequence / SEQUENCES)) % (2 ** 48 - 1))
+  id.sequence = (1 + (hash % SHARES_MAX)) * SEQUENCES + (id.sequence % SEQUENCES)
 }
 
 /** Returns the command for an entry's sends, whose positions are still relative to its body. */
@@ -50,6 +64,9 @@ export function encodeSendIds(sends: readonly (SendId & SendPosition)[]): Buffer
 /**
  * The latest sends by their ids: a ring buffer in which each producer's rows are linked. A new
  * sequence number costs one lookup. The retry of a send that was evicted is stored again.
+ *
+ * A row that is evicted by an account with over twice as many moves to a reserve, so that a flood
+ * displaces only its own ids.
  */
 export class RecentSends {
   readonly #capacity: number
@@ -61,6 +78,10 @@ export class RecentSends {
   /** PRODUCER and HIGHEST of the newest row. Sends arrive in runs, which need no lookup. */
   #newestProducer = -1
   #newestHighest = 0
+  /** Number of rows by share; null until an id is bound, and in a reserve. */
+  #shares: Map<number, number> | null = null
+  #reserve: RecentSends | null = null
+  #isReserve: boolean = false
 
   /** The default suffices for the sends that a leader has appended, but not applied. */
   constructor(capacity = SENDS_MAX / 4) {
@@ -69,12 +90,13 @@ export class RecentSends {
 
   /** Returns a buffer whose rows take at most this many bytes, or those of the pending sends. */
   static within(bytes: number): RecentSends {
-    const rows = Math.floor(bytes / (8 * COLUMNS))
+    const rows = Math.floor(bytes / (8 * COLUMNS * (1 + RESERVE_FRACTION)))
     return new RecentSends(Math.min(SENDS_MAX, Math.max(2 * PENDING_SENDS_MAX, rows)))
   }
 
   get bytes(): number {
-    return this.#rows.byteLength + this.#lastRows.size * PRODUCER_BYTES
+    const entries = this.#lastRows.size + (this.#shares?.size ?? 0)
+    return this.#rows.byteLength + entries * PRODUCER_BYTES + (this.#reserve?.bytes ?? 0)
   }
 
   /** Adds the ids of an entry whose body begins at this log position, and removes their command. */
@@ -97,6 +119,7 @@ export class RecentSends {
     const at = this.#startOf(row)
     if (at === this.#rows.length) this.#grow()
     const rows = this.#rows
+    if (sequence >= SEQUENCES || this.#shares !== null) this.#replaceShare(at, sequence)
     const evicted = rows[at + PRODUCER]!
     if (this.#lastRows.get(evicted) === row - this.#capacity) this.#lastRows.delete(evicted)
     let previous = row - 1
@@ -117,8 +140,10 @@ export class RecentSends {
   }
 
   /** Returns the newest send with this id; null if there is none. */
-  find({ producerId, sequence }: SendId): SendPosition | null {
-    if (producerId === this.#newestProducer && sequence > this.#newestHighest) return null
+  find(id: SendId): SendPosition | null {
+    const { producerId, sequence } = id
+    if (producerId === this.#newestProducer && sequence > this.#newestHighest)
+      return this.#reserve?.find(id) ?? null
     const rows = this.#rows
     const firstRow = Math.max(0, this.#next - this.#capacity)
     let row = this.#lastRows.get(producerId) ?? -1
@@ -129,7 +154,34 @@ export class RecentSends {
         return { physicalOffset: rows[at + POSITION]!, messages: rows[at + MESSAGES]! }
       row = rows[at + PREVIOUS]!
     }
-    return null
+    return this.#reserve?.find(id) ?? null
+  }
+
+  /** Counts the row at this index for the share of a new id, and may move its old id aside. */
+  #replaceShare(at: number, sequence: number): void {
+    if (this.#isReserve) return
+    this.#shares ??= new Map()
+    const shares = this.#shares
+    const rows = this.#rows
+    const share = Math.floor(sequence / SEQUENCES)
+    const oldShare = Math.floor(rows[at + SEQUENCE]! / SEQUENCES)
+    if (share === oldShare) return
+    // Share 0 is that of unused rows and of unbound ids, which are not counted.
+    const count = shares.get(share) ?? 0
+    if (share > 0) shares.set(share, count + 1)
+    const oldCount = shares.get(oldShare)
+    if (oldCount === undefined) return
+    if (oldCount === 1) shares.delete(oldShare)
+    else shares.set(oldShare, oldCount - 1)
+    if (count <= 2 * oldCount) return
+    this.#reserve ??= new RecentSends(Math.ceil(this.#capacity * RESERVE_FRACTION))
+    this.#reserve.#isReserve = true
+    this.#reserve.add(
+      rows[at + PRODUCER]!,
+      rows[at + SEQUENCE]!,
+      rows[at + POSITION]!,
+      rows[at + MESSAGES]!
+    )
   }
 
   #startOf(row: number): number {

@@ -1,6 +1,8 @@
 // tier: fast
+
 import t from 'tap'
 import { newTopic } from '../../../src/broker/metadata/topics/index.ts'
+import { RepeatedSends } from '../../../src/broker/produce/send/repeatedSends.ts'
 import {
   offsetMessageId,
   type QuotaLimits,
@@ -124,4 +126,35 @@ t.test('a resent message counts as sent', async t => {
   const resend = async () =>
     (await client.invoke(RequestCode.RESEND_MESSAGE, fields, Buffer.alloc(50 * KB))).code
   t.same([await resend(), await resend()], [SUCCESS, FLOW_CONTROL])
+})
+
+t.test('a send id counts only for its account and topic', async t => {
+  const [first, second] = [await team(), await team()]
+  await grant(broker, second.name, [`Topic:${first.name}`])
+  const send = async ({ client }: typeof first, topic: string, sendId: string) => {
+    const fields = { ...client.sendFields(topic, { props: { UNIQ_KEY: 'K' } }), g: 1, sendId }
+    const { extFields } = await client.must(RequestCode.SEND_MESSAGE_V2, fields, Buffer.from('m'))
+    return Number(extFields!['queueOffset'])
+  }
+  for (const [at, sender] of [first, second, first, second].entries())
+    t.equal(await send(sender, first.name, '7:0'), at % 2)
+  t.equal(await send(second, second.name, '7:0'), 0)
+  t.capture(RepeatedSends.prototype, 'bind')
+  t.same(
+    [await send(first, first.name, '8:0'), await send(second, first.name, '8:0')],
+    [2, 3],
+    'also before the feature level'
+  )
+})
+
+t.test("an account that consumes with another's group pays for its commands", async t => {
+  const [owner, guest] = [await team(), await team()]
+  const { name } = owner
+  await grant(broker, guest.name, [`Topic:${name}`, `Group:${name}`])
+  for (const body of ['first', 'second']) await owner.client.put(name, body)
+  await owner.client.popOne(name, name)
+  const { ledger } = quotas.storage!
+  const before = ledger.of(name)
+  await guest.client.popOne(name, name)
+  t.same([ledger.of(name), ledger.of(guest.name) > 0], [before, true])
 })

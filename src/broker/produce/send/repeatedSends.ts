@@ -1,11 +1,17 @@
 import {
+  DLQ_PREFIX,
   decodeStoredMessage,
   getPhysicalOffset,
+  isGroupTopic,
+  RETRY_PREFIX,
+  SENT_BY,
+  SENT_FOR,
   type SendHeader,
   type SendId
 } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
-import { APPEND_TIMEOUT_MS, type SendPosition } from '../../../store/index.ts'
+import { APPEND_TIMEOUT_MS, bindSendId, type SendPosition } from '../../../store/index.ts'
+import type { Caller } from '../../core/caller.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { logicalQueueOf } from '../../metadata/staticTopics/index.ts'
@@ -29,6 +35,7 @@ export class RepeatedSends {
   readonly #path: Responder
   /** The retries whose first attempts are pending, by the functions that wake them. */
   readonly #waiting = new Map<() => void, SendId>()
+  #binds: boolean = false
 
   constructor(broker: Needs, path: Responder) {
     this.#broker = broker
@@ -45,6 +52,13 @@ export class RepeatedSends {
     })
   }
 
+  /** Binds the id of a header that was just read to an account. Leaders of 0.4.0 do not. */
+  bind(header: SendHeader, account: string): void {
+    if (header.producerId === 0) return
+    this.#binds ||= this.#broker.store.featureLevel.has('boundSendIds')
+    if (this.#binds) bindSendId(header, account)
+  }
+
   /** Returns whether an earlier attempt of the send is pending or stored. */
   isKnown(id: SendId): boolean {
     return id.producerId !== 0 && this.#broker.store.findSend(id) !== null
@@ -57,7 +71,7 @@ export class RepeatedSends {
   async respond(
     term: LeaderTerm,
     header: SendHeader,
-    connection: Connection
+    { connection, account }: Caller
   ): Promise<'responded' | 'timeout' | 'unusable'> {
     const { store } = this.#broker
     if (store.findSend(header) === 'pending') await this.#awaitCommit(header)
@@ -66,7 +80,8 @@ export class RepeatedSends {
     if (found === 'pending') return 'timeout'
     const messages = found && (await this.#read(found))
     term.throwIfEnded()
-    const response = messages && this.#responseOf(messages, header, connection)
+    if (messages === null || !isSameSend(messages[0]!, header, account)) return 'unusable'
+    const response = this.#responseOf(messages, header, connection)
     if (response === null) return 'unusable'
     this.counts.send_id += 1
     this.#path.respond(response)
@@ -104,8 +119,6 @@ export class RepeatedSends {
     const bytes = messages[0]!
     const first = storedSend(bytes, 0)
     if (first === null || deletedTopicOf(store.tables, bytes) !== null) return null
-    // Producer ids are random, so two may collide.
-    if (decodeStoredMessage(bytes).bornTimestamp !== header.bornTimestamp) return null
     // A check may have rolled it back, because its producer has not begun the local transaction.
     if (first.isHalf && !store.tables.transactions.has(first.physicalOffset)) return null
     const { topic, queueId, key: uniqueKey, dueMs } = first
@@ -122,4 +135,16 @@ export class RepeatedSends {
     if (dueMs !== null) send.recallHandle = recallHandle({ topic, brokerName, dueMs, uniqueKey })
     return send
   }
+}
+
+/** Returns whether the send may have stored this message. Clients choose ids, which may collide. */
+function isSameSend(stored: Buffer, header: SendHeader, account: string): boolean {
+  const { bornTimestamp, properties } = decodeStoredMessage(stored)
+  const topic = storedSend(stored, 0)?.topic
+  if (bornTimestamp !== header.bornTimestamp) return false
+  // A retry names its first sender, and may have become a dead letter.
+  if (isGroupTopic(header.topic))
+    return topic === header.topic || topic === header.topic.replace(RETRY_PREFIX, DLQ_PREFIX)
+  const senders = [properties.get(SENT_BY), properties.get(SENT_FOR)]
+  return topic === header.topic && (account === '' || senders.includes(account))
 }

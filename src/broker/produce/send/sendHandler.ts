@@ -109,6 +109,7 @@ class GeneralSend {
     this.#broker = broker
     this.#term = broker.term
     sendHeaderFromCommand(request, this.#header)
+    if (caller.account !== '') path.repeats.bind(this.#header, caller.account)
   }
 
   run(): HandlerResult {
@@ -127,7 +128,7 @@ class GeneralSend {
 
   async #repeat(storeAgain: () => HandlerResult): Promise<RemotingCommand | null> {
     const { repeats, responses } = this.#path
-    const outcome = await repeats.respond(this.#term, this.#header, this.#caller.connection)
+    const outcome = await repeats.respond(this.#term, this.#header, this.#caller)
     if (outcome !== 'unusable') return outcome === 'timeout' ? responses.failed(outcome) : null
     this.#isStoredAgain = true
     return await storeAgain()

@@ -109,7 +109,6 @@ export class SendPath implements BatchSender {
     const signed = this.#signed
     if ((header.commandFlag & CommandFlag.response) !== 0) return false
     if (header.topic.charCodeAt(0) === PERCENT && !this.#isPlainRetry(header)) return false
-    if (this.repeats.isKnown(header)) return false
     const { topics, gate, quotas } = this.#broker
     const topic = topics.find(header.topic)
     if (topic === undefined || topics.isBeingCreated(header.topic)) return false
@@ -122,6 +121,8 @@ export class SendPath implements BatchSender {
       return false
     const account = signed === null ? '' : quotas.payerOf(signed, header.code, connection)
     if (account === null) return false
+    if (account !== '') this.repeats.bind(header, account)
+    if (this.repeats.isKnown(header)) return false
     connection.track(header, header.commandFlag, 0)
     const target: SendTarget = {
       usage: quotas.of(account),
