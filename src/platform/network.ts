@@ -81,6 +81,8 @@ export interface ConnectOptions {
   timeoutMs: number
   /** Timeout for TLS, which replaces `timeoutMs` when TCP is connected, ms. */
   handshakeTimeoutMs?: number
+  /** The client for which the connection is opened. A header of the PROXY protocol announces it. */
+  client?: { readonly address: string; readonly port: number } | undefined
   /**
    * Whether the server serves RocketMQ's clients, in which case the connection uses TLS if the
    * settings enable it. Other callers pass their own settings.

@@ -1,6 +1,7 @@
 import {
   BoundedMap,
   type Clock,
+  type ConnectOptions,
   getOrInsert,
   type Logger,
   type MemoryShare,
@@ -145,10 +146,10 @@ export class RemotingClient {
 
   /**
    * Opens a separate connection for the caller, who closes it. Throws RemotingError if the limit is
-   * reached.
+   * reached. The server must read the PROXY protocol if there is a `client`.
    */
-  open(address: string): Connection {
-    const link = this.#connect(address)
+  open(address: string, client?: ConnectOptions['client']): Connection {
+    const link = this.#connect(address, client)
     if (link instanceof RemotingError) throw link
     return link
   }
@@ -199,7 +200,7 @@ export class RemotingClient {
     return link
   }
 
-  #connect(address: string): SocketConnection | RemotingError {
+  #connect(address: string, client?: ConnectOptions['client']): SocketConnection | RemotingError {
     if (this.#closed) return new RemotingError('LMQ_CLOSED', 'the client is closed')
     const host = parseHostText(address)
     if (host === null || host.port === 0) {
@@ -210,6 +211,7 @@ export class RemotingClient {
       host: host.address,
       port: host.port,
       timeoutMs,
+      client,
       tls: true
     })
     return new SocketConnection(this.#endpoint, socket, address)

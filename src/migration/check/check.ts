@@ -121,6 +121,12 @@ export async function checkMigration(
     problems.push(
       `${credentials?.accessKey ?? 'a client without an account'} is not an admin of RocketMQ: set LEDGERMQ_ACCESS_KEY and LEDGERMQ_SECRET_KEY to an account with admin: true`
     )
+  const hasWhitelist =
+    acl?.globalWhiteRemoteAddresses.length || acl?.accounts.some(each => each.whiteRemoteAddress)
+  if (hasWhitelist && account?.admin && (account.topicPerms?.length || account.groupPerms?.length))
+    problems.push(
+      `the permissions of ${account.accessKey} would restrict whitelisted clients during the cutover: use an admin without topicPerms and groupPerms`
+    )
   const users = !hasUsers(settings)
     ? null
     : await readUsers(remote, settings).catch((error: unknown) => {

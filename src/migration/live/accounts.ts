@@ -27,6 +27,9 @@ export interface PlainAccount {
   readonly accessKey: string
   readonly secretKey?: string
   readonly admin?: boolean
+  readonly whiteRemoteAddress?: string
+  readonly defaultTopicPerm?: string
+  readonly defaultGroupPerm?: string
   readonly topicPerms?: readonly string[]
   readonly groupPerms?: readonly string[]
 }

@@ -17,7 +17,8 @@ import {
   rateLimitOf,
   recordCopied,
   recordTerm,
-  talliedOf
+  talliedOf,
+  updateHasPolicies
 } from './state.ts'
 import { RewindSignal, rewindPosition } from './topicRestarts.ts'
 
@@ -166,6 +167,7 @@ export class Follower {
     await term.barrier(CLUSTER)
     const log = await broker.log()
     const copiedTo = await this.#begin(log)
+    await updateHasPolicies(term, store, settings)
     await copyUsers(this.#broker, broker, settings)
     const pops = hasTimers(settings) ? (popsFrom(store) ?? 0) : Number.POSITIVE_INFINITY
     const earliest = Math.min(talliedOf(store)?.halvesFrom ?? 0, rewindPosition(store), pops)

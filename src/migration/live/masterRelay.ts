@@ -1,18 +1,22 @@
 import type { Caller, ClusterContext, Handler, Submit } from '../../broker/index.ts'
-import { reasonOf } from '../../platform/index.ts'
+import { getOrInsert, reasonOf } from '../../platform/index.ts'
 import {
+  AccessField,
   fieldText,
   HeartbeatData,
   isLongPoll,
   isOneway,
+  parseHostText,
   pullAgain,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
-  response
+  response,
+  signed
 } from '../../protocol/index.ts'
 import { type Connection, RemotingClient, type ResponseReceiver } from '../../remoting/index.ts'
 import type { Masters } from './masters.ts'
+import { hasPolicies } from './state.ts'
 
 /** Longer than the clients' long-polling time, ms. */
 const TIMEOUT_MS = 60_000
@@ -24,13 +28,18 @@ const SLOW_SEND_MS = 350
  * their routes only every 30 s, so this lets them learn the new address while the old master still
  * serves them. Each client gets its own connection to the master, because RocketMQ identifies
  * clients by their connections.
+ *
+ * The master must not apply this member's address to a client. A master with policies gets the
+ * client's address by the PROXY protocol. Version 4 lacks that, so the group signs the requests of
+ * whitelisted clients, which may do everything. This member has authorized each request before.
  */
 export class MasterRelay {
   readonly #broker: ClusterContext
   readonly #masters: Masters
   readonly #submit: Submit
   readonly #client: RemotingClient
-  readonly #links = new Map<Connection, Connection>()
+  /** By connection and `Caller.address`: another member forwards for many clients. */
+  readonly #links = new Map<Connection, Map<string, Connection>>()
   /** Links on which the master has received the client's heartbeat. */
   readonly #known = new WeakSet<Connection>()
   /** Clients of which a held send was rejected after a rollback. */
@@ -50,9 +59,12 @@ export class MasterRelay {
     this.#client = new RemotingClient({ clock, network, logger })
     this.#client.handleDefault((request, link) => this.#toClient(request, link))
     this.#client.onDisconnect(link => {
-      const client = this.#clientOf(link)
-      if (this.#state !== 'ended' && this.#links.get(client) === link)
-        client.close('the master closed the connection')
+      const { connection, address, forwarded } = link.attachment as Caller
+      const links = this.#links.get(connection)
+      if (links === undefined || links.get(address) !== link) return
+      links.delete(address)
+      if (this.#state !== 'ended' && !forwarded)
+        connection.close('the master closed the connection')
     })
   }
 
@@ -86,12 +98,12 @@ export class MasterRelay {
     try {
       const response = await handler.handle(request, caller, this.#broker)
       let shouldForward = !connection.closed && this.#state === 'passing'
-      if (shouldForward && !this.#known.has(this.#linkOf(connection)))
+      if (shouldForward && !this.#known.has(this.#linkOf(caller)))
         shouldForward = !(await this.#isMember(request)) && this.#state === 'passing'
       // Its link is closed already, and a new one would keep the client alive at the master.
       if (connection.closed) return
       if (shouldForward) {
-        this.#known.add(this.#linkOf(connection))
+        this.#known.add(this.#linkOf(caller))
         this.#forward(handler, request, caller)
       } else if (response !== null) connection.respond(request, response)
     } catch (error) {
@@ -110,12 +122,17 @@ export class MasterRelay {
   }
 
   #forward(handler: Handler, request: RemotingCommand, caller: Caller): void {
-    const link = this.#linkOf(caller.connection)
-    if (isOneway(request)) link.oneway({ ...request })
+    const link = this.#linkOf(caller)
+    const { access, config } = this.#broker
+    const account = access?.find(request.extFields?.[AccessField.ACCESS_KEY] ?? '')
+    const isWhitelisted =
+      access?.trusts(caller.hostBytes) || account?.isTrustedFrom(caller.hostBytes)
+    const copy = signed({ ...request }, isWhitelisted ? config.settings.innerCredentials : null)
+    if (isOneway(request)) link.oneway(copy)
     else {
       const isWaiting = isLongPoll(request.code)
       if (!isWaiting) this.#inFlight += 1
-      link.call({ ...request }, TIMEOUT_MS, this.#receiver(handler, request, caller, isWaiting))
+      link.call(copy, TIMEOUT_MS, this.#receiver(handler, request, caller, isWaiting))
     }
   }
 
@@ -164,23 +181,26 @@ export class MasterRelay {
 
   /** Called when a client's connection is closed. */
   closed(client: Connection): void {
-    this.#links.get(client)?.close('the client disconnected')
+    for (const link of this.#links.get(client)?.values() ?? [])
+      link.close('the client disconnected')
     this.#links.delete(client)
   }
 
-  #linkOf(client: Connection): Connection {
+  #linkOf(caller: Caller): Connection {
     const { address } = this.#masters.current
-    const before = this.#links.get(client)
+    const links = getOrInsert(this.#links, caller.connection, () => new Map<string, Connection>())
+    const before = links.get(caller.address)
     if (before?.closed === false && before.remoteAddress === address) return before
-    const link = this.#client.open(address)
-    link.attachment = client
-    this.#links.set(client, link)
+    const client = hasPolicies(this.#broker.store) ? parseHostText(caller.address)! : undefined
+    const link = this.#client.open(address, client)
+    link.attachment = caller
+    links.set(caller.address, link)
     before?.close('another member leads the DLedger group')
     return link
   }
 
   #clientOf(link: Connection): Connection {
-    return link.attachment as Connection
+    return (link.attachment as Caller).connection
   }
 
   #toClient(request: RemotingCommand, link: Connection): null | Promise<RemotingCommand> {

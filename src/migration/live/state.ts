@@ -1,6 +1,6 @@
-import { MigrationValue, type RollbackState } from '../../broker/index.ts'
+import { type LeaderTerm, MigrationValue, type RollbackState } from '../../broker/index.ts'
 import type { RecordCounts, VerifyReport } from '../../protocol/index.ts'
-import { type Command, jsonValues, type Store, ValueMap } from '../../store/index.ts'
+import { CLUSTER, type Command, jsonValues, type Store, ValueMap } from '../../store/index.ts'
 
 const { NAMESPACE, NUMBERS, POSITION, ADDRESSES, TAKEN, ROLLBACKS, ROLLBACK } = MigrationValue
 const SETTINGS = new ValueMap(NAMESPACE, jsonValues<ChangedSettings>())
@@ -11,6 +11,7 @@ const CUTOVER = 'cutover'
 const RATE_LIMIT = 'rateLimit'
 const TERM = 'term'
 const POPS_FROM = 'popsFrom'
+const POLICIES = 'policies'
 const EXPOSED = 'exposed'
 const ANNOUNCED = 'announced'
 /** Id of a master that was replaced, so that no client finds it. */
@@ -111,6 +112,22 @@ export function changedSettings({ tables }: Store): ChangedSettings | null {
 
 export function recordChanged(changed: ChangedSettings | null): Command {
   return SETTINGS.put(ANNOUNCED, changed)
+}
+
+/** Whether RocketMQ has the policies of 5.3, which may depend on a client's address. */
+export function hasPolicies({ tables }: Store): boolean {
+  return NUMBERS.has(tables, POLICIES)
+}
+
+/** Records that for all members, from RocketMQ's settings. Rejects like `LeaderTerm.execute`. */
+export async function updateHasPolicies(
+  term: LeaderTerm,
+  store: Store,
+  settings: ReadonlyMap<string, string>
+): Promise<void> {
+  const isEnabled = settings.get('authorizationEnabled')?.trim() === 'true'
+  if (isEnabled !== hasPolicies(store))
+    await term.execute(NUMBERS.put(POLICIES, isEnabled ? 1 : null), CLUSTER)
 }
 
 /** Returns the operator's limit of the copy, MiB per second; null if none was set. */

@@ -28,7 +28,8 @@ import {
   isExposed,
   REPLACED_ID,
   recordExposed,
-  recordRollback
+  recordRollback,
+  updateHasPolicies
 } from '../live/state.ts'
 import { all, change, NO_PERMISSION } from '../live/takeOver.ts'
 import { namesText } from '../verify/findings.ts'
@@ -107,6 +108,7 @@ export async function rollBack(
     returnedUsers = users
   }
 
+  await updateHasPolicies(term, store, master.settings)
   await term.execute(recordExposed(true), CLUSTER)
   await expose(master, cutover)
   // A client learns the route within one period, and sends a heartbeat within the next.

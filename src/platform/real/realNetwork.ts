@@ -9,6 +9,7 @@ import { findSupervisor, type Supervisor, type TakeSocket } from '../process/sup
 import { ConnectionsByAddress, isLoadBalancer } from '../sockets/connectionsByAddress.ts'
 import { prepareLingerReset } from '../sockets/lingerReset.ts'
 import { openPort, watchTlsFiles } from '../sockets/openPort.ts'
+import { proxyHeader } from '../sockets/proxyProtocol.ts'
 import { afterUptime } from '../time/awake.ts'
 import { pause } from '../time/pause.ts'
 import { Encryption } from '../tls/encryption.ts'
@@ -146,6 +147,7 @@ export function createRealNetwork(
           plaintextServers.add(server)
       })
       raw.once('connect', () => {
+        if (options.client !== undefined) raw.write(proxyHeader(options.client, options.port))
         // If no server is listening, the system may connect a socket to itself by assigning it the
         // requested port. That would also prevent the server from binding again.
         if (raw.localPort === raw.remotePort && raw.localAddress === raw.remoteAddress)

@@ -26,6 +26,13 @@ export interface ProxyHeader {
   readonly client: { readonly address: string; readonly port: number } | null
 }
 
+/** Returns a header of version 1. Its destination is unspecified, in the client's family. */
+export function proxyHeader(client: NonNullable<ProxyHeader['client']>, port: number): string {
+  const address = client.address.replace(/%.*/, '')
+  const [family, destination] = net.isIPv4(address) ? ['TCP4', '0.0.0.0'] : ['TCP6', '::']
+  return `PROXY ${family} ${address} ${destination} ${client.port} ${port}\r\n`
+}
+
 /** Parses the first bytes of a connection. */
 export function parseProxyHeader(bytes: Buffer): ProxyHeader | 'incomplete' | 'invalid' {
   const beginsWith = (signature: Buffer): boolean =>
