@@ -1,3 +1,4 @@
+import type { X509Certificate } from 'node:crypto'
 import type { ConnectionRecord } from './sockets/connectionRecord.ts'
 import type { ReceiveBuffer } from './sockets/receiveBuffer.ts'
 import type { TlsSettings } from './tls/tls.ts'
@@ -31,6 +32,8 @@ export interface Socket {
   resume(): void
   /** Sends buffered data, then closes. */
   end(): void
+  /** Returns the peer's certificate, then its issuers; none without a full TLS handshake. */
+  peerCertificates?(): X509Certificate[]
   /** Closes at once. */
   destroy(error?: Error): void
   /**

@@ -80,23 +80,33 @@ export class RocketMqMaster {
   constructor(
     { log, config }: Recorded,
     settings: Readonly<Record<string, string>> = {},
-    port = 0
+    port = 0,
+    network = platform.network
   ) {
-    const { clock, network } = platform
+    const { clock } = platform
     this.log = log
     this.#config = config
     this.settings = new Map(Object.entries({ ...SETTINGS, ...settings }))
     this.#server = new RemotingServer({ clock, network, logger: silentLogger, port })
   }
 
-  static async start(t: Test, archive: string): Promise<RocketMqMaster> {
+  static async start(
+    t: Test,
+    archive: string,
+    network = platform.network
+  ): Promise<RocketMqMaster> {
     const files = recordedFiles(`test/vectors/store/${archive}`)
     const names = [...files.keys()].filter(name => name.includes('/commitlog/')).sort(compareText)
     const log = new RecordedLog(names.map(name => files.get(name)!))
-    const master = new RocketMqMaster({
-      log,
-      config: name => files.get(`store/config/${name}`)
-    })
+    const master = new RocketMqMaster(
+      {
+        log,
+        config: name => files.get(`store/config/${name}`)
+      },
+      {},
+      0,
+      network
+    )
     await master.start()
     t.teardown(() => master.stop())
     return master

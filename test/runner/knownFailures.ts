@@ -14,11 +14,4 @@ export interface KnownFailure {
   readonly schedule?: Schedule
 }
 
-export const KNOWN_FAILURES: readonly KnownFailure[] = [
-  {
-    suite: 'migration',
-    title: "the check says that the new members need RocketMQ's certificate",
-    cause:
-      'The check does not probe TLS, so a cutover can lock out clients that verify the certificate.'
-  }
-]
+export const KNOWN_FAILURES: readonly KnownFailure[] = []

@@ -176,7 +176,7 @@ function hasReplacedMaster({ admin }: CommandContext, node: string): Promise<boo
 
 /** Makes the group replace the RocketMQ master that it replicates, as `migrate cutover` does. */
 async function* replaceMaster(context: CommandContext, member: string) {
-  const cutover = { member, step: 'cutover', depth: 'sample' } as const
+  const cutover = { member, step: 'cutover', depth: 'sample', force: false } as const
   for await (const { status, failure } of runMigrationStep(context, cutover))
     if (failure === null) yield { type: 'replaced' as const, master: status.master }
 }

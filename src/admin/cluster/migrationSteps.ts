@@ -9,7 +9,7 @@ import {
   RaftResponseBody,
   RequestCode,
   ResponseCode,
-  type VerifyDepth,
+  type StepOptions,
   type VerifyReport
 } from '../../protocol/index.ts'
 import type { CommandContext } from '../cli/command.ts'
@@ -119,7 +119,7 @@ export class MigratingGroup {
    * Runs a step to its end. If the leader changes, the next one starts over. The outcome of a
    * cutover or rollback is read from the group's log, so a lost response cannot falsify it.
    */
-  async run(step: MigrationStep, depth: VerifyDepth): Promise<StepOutcome> {
+  async run(step: MigrationStep, options: StepOptions): Promise<StepOutcome> {
     const context = this.#context
     const { clock, random } = context.platform
     const activity = new LogOnce()
@@ -136,7 +136,7 @@ export class MigratingGroup {
       if (isComplete) return { status, failure: null, verification: status.cutover }
       if (own === null) {
         if (step !== 'rollback' && phase === 'copying') await this.awaitCopy()
-        const { refusal, text } = await this.#send({ step, id, depth })
+        const { refusal, text } = await this.#send({ step, id, ...options })
         if (refusal !== '' && refusal !== 'running')
           return { status, failure: text, verification: null }
       } else if (own.state !== 'running') {
@@ -235,11 +235,11 @@ export function durationText(seconds: number): string {
  */
 export async function* runMigrationStep(
   context: CommandContext,
-  { member, step, depth }: { member: string; step: MigrationStep; depth: VerifyDepth }
+  { member, step, ...options }: { member: string; step: MigrationStep } & StepOptions
 ): AsyncGenerator<StepOutcome> {
   let outcome: StepOutcome
   try {
-    outcome = await new MigratingGroup(context, member).run(step, depth)
+    outcome = await new MigratingGroup(context, member).run(step, options)
   } catch (error) {
     if (!(error instanceof UnknownOutcomeError)) throw error
     context.warn(`${error.message}, so the outcome is unknown: run the command again`)

@@ -2,7 +2,7 @@ import type {
   MigrationStatus,
   MigrationStep,
   RequestOf,
-  VerifyDepth
+  StepOptions
 } from '../../protocol/index.ts'
 
 export type MemberQuery = RequestOf<'MIGRATION_COMPARE'>['header']
@@ -22,7 +22,7 @@ export interface CopiedMaster {
   /** Resolves to what the leader compares of this member's copy. */
   describe(query: MemberQuery): Promise<Buffer>
   /** Starts a step, unless the one with this `id` was started already. */
-  start(step: MigrationStep, id: string, depth: VerifyDepth): StepResult
+  start(step: MigrationStep, id: string, options: StepOptions): StepResult
   /** Limits the copy, in MiB per second; 0 lifts the limit. Rejects like `LeaderTerm.execute`. */
   limitRate(rateLimit: number): Promise<StepResult>
 }

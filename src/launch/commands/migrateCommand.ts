@@ -43,7 +43,11 @@ const OPTIONS = {
     `check: directory below which the members keep their stores. Default: ${STORE_DIRECTORY}.`
   ),
   rate: value('r', 'check, copy: limit of the copy in MiB per second; 0: none.', integer),
-  all: flag('a', 'verify, cutover: compare all messages. Default: a sample of each queue.')
+  all: flag('a', 'verify, cutover: compare all messages. Default: a sample of each queue.'),
+  force: flag(
+    'f',
+    'verify, cutover, rollback: proceed although TLS or plain_acl.yml admits other clients.'
+  )
 }
 
 type MigrateOptions = Values<typeof OPTIONS>
@@ -52,9 +56,9 @@ type MigrateOptions = Values<typeof OPTIONS>
 const STEPS: Readonly<Record<string, readonly (keyof MigrateOptions)[]>> = {
   check: ['members', 'output', 'store', 'rate'],
   copy: ['rate'],
-  verify: ['all'],
-  cutover: ['all'],
-  rollback: [],
+  verify: ['all', 'force'],
+  cutover: ['all', 'force'],
+  rollback: ['force'],
   status: []
 }
 
@@ -97,6 +101,7 @@ async function* perform(context: CommandContext, step: MigrationStep, options: M
   const request = {
     member: options.brokerAddr,
     step,
+    force: options.force,
     depth: options.all ? 'all' : 'sample'
   } as const
   for await (const { status, failure, verification } of runMigrationStep(context, request)) {

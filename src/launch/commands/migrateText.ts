@@ -5,6 +5,7 @@ import type {
   Balance,
   MigrationStatus,
   RollbackReport,
+  SourceClient,
   Tally,
   VerifyReport
 } from '../../protocol/index.ts'
@@ -43,6 +44,7 @@ export function checkText(report: CheckReport, files: readonly string[]): string
       ),
       ['name servers', report.nameServers],
       ['ports to open', brokers.flatMap(each => [each.address, each.logAddress]).join(', ')],
+      ...Object.entries(report.tls).map(([address, text]): Row => ['TLS', `${address}: ${text}`]),
       ['account', report.account ?? 'none needed'],
       ['topics', report.topics],
       ['groups', report.groups],
@@ -66,7 +68,13 @@ export function checkText(report: CheckReport, files: readonly string[]): string
   ])
 }
 
-export function statusText({ phase, master, copy, run }: MigrationStatus): string {
+function missingLines(clients: readonly SourceClient[] = []): string[] {
+  return clients.map(
+    ({ clientId, address, group }) => `NOT ARRIVED: ${clientId} at ${address}, group ${group}`
+  )
+}
+
+export function statusText({ phase, master, copy, run, missingClients }: MigrationStatus): string {
   const state = {
     copying: `This group copies ${master}, which serves the clients.`,
     replaced: `This group has replaced ${master}.`,
@@ -81,7 +89,7 @@ export function statusText({ phase, master, copy, run }: MigrationStatus): strin
     rows.push(['rate limit', rateLimit === 0 ? 'none' : `${rateLimit} MiB/s`])
   }
   if (run !== null) rows.push([run.step, `${run.state}: ${run.text}`])
-  return joined([state, ...table(rows)])
+  return joined([state, ...table(rows), ...missingLines(missingClients)])
 }
 
 /** `names` are those of the source and the target. */
@@ -106,6 +114,13 @@ function recordRows({ records }: VerifyReport): Row[] {
   return [['log records', `${queues + timers + transactions + pops} = ${parts}`]]
 }
 
+function clientRows({ clients }: VerifyReport): Row[] {
+  if (clients === undefined) return []
+  const { count, missingCount } = clients
+  const hint = missingCount === 0 ? '' : '; migrate status shows whether the others follow'
+  return [['clients', `${count - missingCount} of ${count} have arrived${hint}`]]
+}
+
 function equalityText({ isComplete, depth }: VerifyReport): string {
   if (isComplete !== true) return 'Not everything was compared, see above. The rest is equal.'
   return depth === 'all' ? 'No differences.' : 'No differences in the sample.'
@@ -127,9 +142,11 @@ export function verifyText(report: VerifyReport): string {
       ['checksums', `${sourceChecksum} and ${targetChecksum}`],
       ['delayed messages', report.delayedMessages],
       ['open transactions', report.openTransactions],
-      ...recordRows(report)
+      ...recordRows(report),
+      ...clientRows(report)
     ]),
     ...balanceLines(report.balances, ['RocketMQ', 'the copy']),
+    ...missingLines(report.clients?.missing),
     ...report.notes.map(text => `NOTE: ${text}`),
     ...differences.map(({ kind, subject, text }) => `DIFFERENCE: ${kind} ${subject}: ${text}`),
     count === 0 ? equalityText(report) : `Differences: ${count}.`

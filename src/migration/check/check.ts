@@ -3,6 +3,7 @@ import { LiveConfig } from '../../broker/index.ts'
 import { type Platform, reasonOf } from '../../platform/index.ts'
 import { type Credentials, writePropertiesFile } from '../../protocol/index.ts'
 import type { RemotingClient } from '../../remoting/index.ts'
+import { probeTls, profileText, rejectsOwnTls, tlsOptions } from '../access/tlsProbe.ts'
 import { SPACE_FACTOR } from '../files/importStore.ts'
 import { USERS_FILE, usersFile } from '../files/savedUsers.ts'
 import { SourceError } from '../files/sourceLog.ts'
@@ -36,6 +37,7 @@ import {
   topicWarnings
 } from './warnings.ts'
 
+const TLS_PAGE = 'docs/start/migration.md#tls'
 const MIB = 1024 * 1024
 /** Rates of a copy on two shared cores (bench/scenarios/migration.ts), MiB per second. */
 const MEASURED_RATES = { dledger: 55, master: 85 } as const
@@ -63,6 +65,8 @@ export interface CheckReport {
     /** The second port that the new members must reach. */
     readonly logAddress: string
   }[]
+  /** Describes the TLS of each broker and name server that responds, by address. */
+  readonly tls: Readonly<Record<string, string>>
   /** The account that the new members use; null if RocketMQ needs none. */
   readonly account: string | null
   readonly topics: number
@@ -90,7 +94,15 @@ export async function checkMigration(
   options: CheckOptions
 ): Promise<{ report: CheckReport; files: Map<string, string> }> {
   const { client, platform, members } = options
-  const brokers = await findOldBrokers(options.addresses, client, options.credentials)
+  const brokers = await findOldBrokers(options.addresses, client, options.credentials).catch(
+    async (error: unknown) => {
+      const [address = ''] = options.addresses
+      if (!(await rejectsOwnTls(platform, address))) throw error
+      throw new Error(
+        `${reasonOf(error)}. The TLS of ${address} is ${profileText(await probeTls(platform, address))}: put the -Dtls.* options of its clients in JAVA_OPT_EXT (${TLS_PAGE})`
+      )
+    }
+  )
   const master = brokers.find(({ isMaster }) => isMaster) ?? brokers[0]!
   const { remote, settings } = master
   const isController = hasController(settings)
@@ -140,6 +152,7 @@ export async function checkMigration(
     ...(shared === null ? [] : topicWarnings(shared)),
     ...(clients === null ? [] : clientWarnings(clients))
   ]
+  const tls = await describeTls(platform, brokers, warnings)
   const orderedTopics = new Set<string>()
   const nameServerFiles = await readNameServers(settings, options, warnings, orderedTopics)
   const plan: GroupPlan = {
@@ -175,6 +188,7 @@ export async function checkMigration(
       isMaster,
       logAddress
     })),
+    tls,
     account: credentials?.accessKey ?? null,
     topics: shared?.topics.size ?? 0,
     groups: shared?.groups.length ?? 0,
@@ -202,6 +216,30 @@ export async function checkMigration(
   for (const { remote, settings } of brokers)
     files.set(`rocketmq/${remote.address.replaceAll(':', '-')}.conf`, writePropertiesFile(settings))
   return { report, files }
+}
+
+/** Probes the brokers and their name servers. Warns of each whose replacement needs options. */
+async function describeTls(
+  platform: Platform,
+  brokers: readonly OldBroker[],
+  warnings: string[]
+): Promise<CheckReport['tls']> {
+  const texts: Record<string, string> = {}
+  const nameServers: string[] = brokers[0]!.settings.get('namesrvAddr')?.match(/[^;\s]+/g) ?? []
+  for (const address of [...brokers.map(({ remote }) => remote.address), ...nameServers])
+    try {
+      const profile = await probeTls(platform, address)
+      texts[address] = profileText(profile)
+      const options = tlsOptions(profile)
+      const successor = nameServers.includes(address) ? 'its new name server' : 'the new members'
+      if (options.length > 0)
+        warnings.push(
+          `Clients rely on the TLS of ${address}, which is not in the new files. Start ${successor} with its ${options.join(', ')} (${TLS_PAGE})`
+        )
+    } catch (error) {
+      warnings.push(`The TLS of ${address} is unknown: ${reasonOf(error)}`)
+    }
+  return texts
 }
 
 async function brokerProblems(

@@ -9,6 +9,7 @@ import {
   ProducerTableInfo,
   RequestCode,
   ResponseCode,
+  type SourceClient,
   versionName
 } from '../../protocol/index.ts'
 import type { RemotingClient } from '../../remoting/index.ts'
@@ -96,13 +97,16 @@ export function isLedger(settings: ReadonlyMap<string, string>): boolean {
 export async function findClients(
   master: RemoteBroker,
   { groups }: SharedSettings
-): Promise<{ kinds: ClientKind[]; broadcasting: string[] }> {
+): Promise<{ clients: SourceClient[]; kinds: ClientKind[]; broadcasting: string[] }> {
   const kinds = new Map<string, ClientKind>()
+  const byId = new Map<string, SourceClient>()
   const add = (
-    client: { language: number; version: number },
+    client: { clientId: string; language: number; version: number },
+    address: string,
     list: 'producerGroups' | 'consumerGroups',
     group: string
   ): void => {
+    byId.set(client.clientId, { clientId: client.clientId, address, group })
     const [language, version] = [languageName(client.language), versionName(client.version)]
     const key = `${language} ${version}`
     const kind = kinds.get(key) ?? { language, version, producerGroups: [], consumerGroups: [] }
@@ -113,7 +117,8 @@ export async function findClients(
   if (producers.code === ResponseCode.SUCCESS && producers.body !== null)
     for (const [group, clients] of ProducerTableInfo.decode(producers.body).data)
       for (const client of clients)
-        if (group !== 'CLIENT_INNER_PRODUCER') add(client, 'producerGroups', group)
+        if (group !== 'CLIENT_INNER_PRODUCER')
+          add(client, client.remoteIP.replace(/.*\//, ''), 'producerGroups', group)
   const broadcasting: string[] = []
   await forEachConcurrently(groups, async ({ groupName: consumerGroup }) => {
     const { code, body } = await master.call(RequestCode.GET_CONSUMER_CONNECTION_LIST, {
@@ -121,8 +126,9 @@ export async function findClients(
     })
     if (code !== ResponseCode.SUCCESS || body === null) return
     const { connectionSet, messageModel } = ConsumerConnection.decode(body)
-    for (const client of connectionSet) add(client, 'consumerGroups', consumerGroup)
+    for (const client of connectionSet)
+      add(client, client.clientAddr, 'consumerGroups', consumerGroup)
     if (messageModel === 'BROADCASTING') broadcasting.push(consumerGroup)
   })
-  return { kinds: [...kinds.values()], broadcasting }
+  return { clients: [...byId.values()], kinds: [...kinds.values()], broadcasting }
 }

@@ -19,7 +19,7 @@ import {
   type RemotingCommand,
   ResponseCode,
   response,
-  type VerifyDepth
+  type StepOptions
 } from '../../protocol/index.ts'
 import type { Connection } from '../../remoting/index.ts'
 import { CLUSTER } from '../../store/index.ts'
@@ -39,7 +39,7 @@ import {
   restoreText
 } from './state.ts'
 import { StepRun } from './stepRun.ts'
-import { Cutover, restoreSettings, retire } from './takeOver.ts'
+import { Cutover, missingClients, restoreSettings, retire } from './takeOver.ts'
 
 /** Maximum replication lag at which a cutover may begin, bytes. */
 const BEHIND_BYTES_MAX = 16 * 1024 * 1024
@@ -181,6 +181,7 @@ class LiveMigration implements Migration {
     const cutover = cutoverOf(store)
     const rollback = rollbackOf(store)
     const report = rollback?.stage === 'done' ? rollback.report : null
+    const missing = rollback === null ? (cutover?.verification.clients?.missing ?? []) : []
     const afterCutover = report === null ? 'rollingBack' : 'rolledBack'
     return {
       phase: this.isCopying ? 'copying' : rollback === null ? 'replaced' : afterCutover,
@@ -188,6 +189,7 @@ class LiveMigration implements Migration {
       copy,
       run: this.#run?.status ?? null,
       cutover: cutover?.verification ?? null,
+      missingClients: missingClients(this.#broker, missing),
       rollback: report
     }
   }
@@ -215,7 +217,7 @@ class LiveMigration implements Migration {
     return { refusal: null, text: `the limit is ${rateLimit} MiB per second` }
   }
 
-  start(step: MigrationStep, id: string, depth: VerifyDepth): StepResult {
+  start(step: MigrationStep, id: string, options: StepOptions): StepResult {
     const { store, term } = this.#broker
     const stage = rollbackOf(store)?.stage
     if (step === 'cutover' && !this.isCopying && stage === undefined)
@@ -237,11 +239,11 @@ class LiveMigration implements Migration {
     }
     const run = new StepRun(step, id)
     this.#run = run
-    void this.#execute(run, depth)
+    void this.#execute(run, options)
     return { refusal: 'running', text: run.status.text }
   }
 
-  async #execute(run: StepRun, depth: VerifyDepth): Promise<void> {
+  async #execute(run: StepRun, options: StepOptions): Promise<void> {
     const { store, term, audit, logger, config } = this.#broker
     const { step } = run.status
     const event = [
@@ -250,7 +252,7 @@ class LiveMigration implements Migration {
     ] as const
     let reason: string | null = null
     try {
-      await this.#perform(term, run, depth)
+      await this.#perform(term, run, options)
     } catch (error) {
       reason = reasonOf(error)
       // The last entry may have been applied despite the error.
@@ -278,22 +280,22 @@ class LiveMigration implements Migration {
     if (step !== 'verify' && (isUnsettled || isExposed(store))) this.lead()
   }
 
-  async #perform(term: LeaderTerm, run: StepRun, depth: VerifyDepth): Promise<void> {
+  async #perform(term: LeaderTerm, run: StepRun, options: StepOptions): Promise<void> {
     const [broker, masters] = [this.#broker, this.#masters]
     const { clock } = broker.platform
     const { step } = run.status
     if (step !== 'verify') await this.#awaitRecovery(run)
-    if (step === 'rollback') return rollBack(term, broker, masters, run.progress)
+    if (step === 'rollback') return rollBack(term, broker, masters, run.progress, options.force)
     const follower = this.#follower!
     if (step === 'cutover')
       return new Cutover(broker, { term, masters, follower, relay: this.#openRelay(), run }).run(
-        depth
+        options
       )
     const { progress } = run
     const findings = await verifyCopy(broker, {
       master: masters.current,
       follower,
-      depth,
+      ...options,
       progress
     })
     run.assertEqual(findings.report(clock.wallMs()))

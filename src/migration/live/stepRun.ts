@@ -1,5 +1,7 @@
 import type { MigrationStep, StepStatus, VerifyReport } from '../../protocol/index.ts'
 
+export const FORCE_HINT = '. If that is intended, pass -f to mqadmin migrate'
+
 /** A step that the leader runs in the background, and whose state commands poll. */
 export class StepRun {
   status: StepStatus
@@ -23,7 +25,8 @@ export class StepRun {
     if (count === 0) return
     const { kind, subject, text } = differences[0]!
     const more = count > 1 ? `, and ${count - 1} more differences` : ''
-    throw new Error(`the copy differs: ${kind} ${subject}: ${text}${more}`)
+    const hint = differences.every(each => each.kind === 'access') ? FORCE_HINT : ''
+    throw new Error(`the copy differs: ${kind} ${subject}: ${text}${more}${hint}`)
   }
 
   end(state: 'done' | 'failed', text: string): void {

@@ -1,10 +1,16 @@
 import type { ClusterContext, LeaderTerm } from '../../broker/index.ts'
 import { forEachConcurrently, pause, reasonOf } from '../../platform/index.ts'
-import { parseHostText, REPLACED_SUFFIX, type VerifyDepth } from '../../protocol/index.ts'
+import {
+  parseHostText,
+  REPLACED_SUFFIX,
+  type SourceClient,
+  type StepOptions
+} from '../../protocol/index.ts'
 import { CLUSTER } from '../../store/index.ts'
+import { findClients } from '../check/inspection.ts'
 import { assertLiveLayout } from '../layouts.ts'
 import { compareState } from '../verify/compareState.ts'
-import type { Findings } from '../verify/findings.ts'
+import { type Findings, LISTED_MAX } from '../verify/findings.ts'
 import { queuedSnapshot, storeSnapshot } from '../verify/side.ts'
 import { verifyCopy } from '../verify/verifyCopy.ts'
 import { awaitSlavesExpired, hasController } from './controller.ts'
@@ -98,7 +104,7 @@ export class Cutover {
   }
 
   /** Rejects on any failure. `restoreSettings` then returns the master to service. */
-  async run(depth: VerifyDepth): Promise<void> {
+  async run(options: StepOptions): Promise<void> {
     const { config, platform, logger, address } = this.#broker
     const { clock } = platform
     const master = this.#master
@@ -107,11 +113,12 @@ export class Cutover {
     const names = await this.#names()
     await this.#masters.assertComplete()
     assertLiveLayout(await master.settings())
-    const findings = await verifyCopy(this.#broker, { master, follower, depth, progress })
+    const findings = await verifyCopy(this.#broker, { master, follower, progress, ...options })
     this.#run.assertEqual(findings.report(clock.wallMs()))
 
     progress('the master is being reconfigured')
     const settings = await master.settings()
+    const { clients } = await findClients(master, await master.shared())
     const bootTime = await master.bootTime()
     await this.#assertLeader()
     const held = Object.entries(HELD_TIMERS).filter(([key]) => settings.has(key))
@@ -159,7 +166,7 @@ export class Cutover {
     await this.#assertLeader()
     follower.isFenced = true
     await master.configure(FENCED)
-    await this.#finish({ original, findings, settings, bootTime })
+    await this.#finish({ original, findings, settings, bootTime, clients })
     logger.info('This group has replaced a RocketMQ master', {
       master: master.address,
       brokerName: own['brokerName'] ?? '',
@@ -173,6 +180,7 @@ export class Cutover {
     findings: Findings
     settings: ReadonlyMap<string, string>
     bootTime: string
+    clients: readonly SourceClient[]
   }): Promise<void> {
     const { store, config, platform } = this.#broker
     const { clock } = platform
@@ -194,6 +202,12 @@ export class Cutover {
     this.#run.assertEqual(verification)
     const popped = await copy.pops.first()
     if (popped.length > 0) await copy.copySettings(source, popped)
+    const missing = missingClients(this.#broker, o.clients)
+    const clients = {
+      count: o.clients.length,
+      missingCount: missing.length,
+      missing: missing.slice(0, LISTED_MAX)
+    }
     const masterPosition = copy.position
     await this.#term.execute(
       recordCutoverDetails({
@@ -203,7 +217,7 @@ export class Cutover {
         halvesFrom: Math.min(masterPosition, copy.pending.transactions.oldestPosition),
         bootTime,
         hasController: hasController(o.settings),
-        verification
+        verification: { ...verification, clients }
       }),
       CLUSTER
     )
@@ -256,6 +270,16 @@ export class Cutover {
       before = end
     }
   }
+}
+
+/** Returns those of RocketMQ's clients that are not registered with this member. */
+export function missingClients(
+  { producers, consumers }: ClusterContext,
+  clients: readonly SourceClient[]
+): SourceClient[] {
+  return clients.filter(
+    ({ clientId }) => !producers.findClient(clientId) && !consumers.findClient(clientId)
+  )
 }
 
 /** Undoes a cutover that has failed: drops its half messages, and restores RocketMQ's settings. */

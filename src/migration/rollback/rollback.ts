@@ -14,6 +14,7 @@ import { type ClusterContext, jobCount, type LeaderTerm, rollbackOf } from '../.
 import { pause, reasonOf } from '../../platform/index.ts'
 import { REPLACED_SUFFIX, topicKindOf } from '../../protocol/index.ts'
 import { CLUSTER } from '../../store/index.ts'
+import { accessDifferencesOfRollback } from '../access/compareAccess.ts'
 import {
   awaitElection,
   hasController,
@@ -31,6 +32,7 @@ import {
   recordRollback,
   updateHasPolicies
 } from '../live/state.ts'
+import { FORCE_HINT } from '../live/stepRun.ts'
 import { all, change, NO_PERMISSION } from '../live/takeOver.ts'
 import { namesText } from '../verify/findings.ts'
 import type { StepProgress } from '../verify/verifyCopy.ts'
@@ -65,7 +67,8 @@ export async function rollBack(
   term: LeaderTerm,
   broker: ClusterContext,
   masters: Masters,
-  progress: StepProgress
+  progress: StepProgress,
+  isForced: boolean
 ): Promise<void> {
   const { store, logger, auth } = broker
   const { clock } = broker.platform
@@ -89,6 +92,10 @@ export async function rollBack(
   const found = await findMaster(masters, cutover)
   const master = { ...found, broker: found.broker.guardedBy(leading) }
   const { address } = master.broker
+  const differences = await accessDifferencesOfRollback(broker, master.broker).catch(
+    (error: unknown) => [`the clients' access cannot be compared: ${reasonOf(error)}`]
+  )
+  if (differences.length > 0 && !isForced) throw new Error(namesText(differences) + FORCE_HINT)
   const instanceOf = async (): Promise<string> => `${address} ${await master.broker.bootTime()}`
   const instance = await instanceOf()
   const data =
@@ -143,7 +150,8 @@ export async function rollBack(
   // Last, because RocketMQ 5 turns the retries of a group with locks into dead letters.
   await returnLocks(broker, master.broker)
   const warning = `These groups may pause until their first heartbeat to RocketMQ: ${namesText(unknown)}`
-  const notes = unknown.length > 0 ? [...sent.notes, warning] : sent.notes
+  const notes = [...sent.notes, ...(unknown.length > 0 ? [warning] : [])]
+  if (differences.length > 0) notes.push(namesText(differences))
   const report = { ...sent, notes, timeMs, durationMs: Math.round(clock.wallMs() - timeMs) }
   await Promise.all([
     leading().execute(recordExposed(false), CLUSTER),

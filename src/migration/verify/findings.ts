@@ -2,8 +2,8 @@ import type { Balance, Difference, VerifyDepth, VerifyReport } from '../../proto
 import { imbalanceOf } from '../balance.ts'
 import { NO_RECORDS } from '../files/recordKinds.ts'
 
-/** Maximum number of differences that a report lists. */
-const LISTED_MAX = 100
+/** Maximum number of differences or clients that a report lists. */
+export const LISTED_MAX = 100
 /** Maximum number of names in a note. */
 const NAMES_MAX = 10
 
@@ -22,6 +22,8 @@ export class Findings {
   }
   records = NO_RECORDS
   differenceCount = 0
+  /** Whether differences of the kind `access` are only notes. */
+  isForced = false
   /** Ids of the new members that were compared, and of the others. */
   readonly members = new Set<string>()
   readonly omittedMembers: string[] = []
@@ -39,6 +41,10 @@ export class Findings {
   }
 
   differ(kind: Difference['kind'], subject: string, text: string): void {
+    if (kind === 'access' && this.isForced) {
+      this.note(`${subject}: ${text}`)
+      return
+    }
     this.differenceCount += 1
     if (this.#differences.length < LISTED_MAX) this.#differences.push({ kind, subject, text })
   }

@@ -3,6 +3,7 @@ import { crc32 } from 'node:zlib'
 import type { ClusterContext, MemberQuery } from '../../broker/index.ts'
 import { pause, reasonOf } from '../../platform/index.ts'
 import { type Difference, RequestCode, ResponseCode, requestOf } from '../../protocol/index.ts'
+import { compareAccess } from '../access/compareAccess.ts'
 import { compareAccounts } from '../live/accounts.ts'
 import type { Masters } from '../live/masters.ts'
 import { splitMessages } from './compareMessages.ts'
@@ -17,7 +18,7 @@ const POLL_MS = 20
 
 interface MemberState {
   readonly snapshot: Snapshot
-  /** Each member reads its accounts from its own files. */
+  /** Each member reads its accounts and TLS settings from its own files. */
   readonly accounts: readonly Difference[]
 }
 
@@ -32,7 +33,9 @@ export async function describeCopy(
   if (topic === undefined) {
     const snapshot = storeSnapshot(store, config.settings.delayLevelsMs.length)
     const findings = scratchFindings()
-    await compareAccounts(broker, (await masters.find()).broker, findings)
+    const { broker: master } = await masters.find()
+    await compareAccounts(broker, master, findings)
+    await compareAccess(broker, master, findings)
     return encode({ snapshot, accounts: findings.report(0).differences })
   }
   let checksum = 0

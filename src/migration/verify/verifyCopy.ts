@@ -1,5 +1,6 @@
 import { type ClusterContext, ensureKeys } from '../../broker/index.ts'
-import type { VerifyDepth } from '../../protocol/index.ts'
+import type { StepOptions } from '../../protocol/index.ts'
+import { compareAccess } from '../access/compareAccess.ts'
 import { compareAccounts } from '../live/accounts.ts'
 import type { Follower } from '../live/follower.ts'
 import type { RemoteBroker } from '../live/remoteBroker.ts'
@@ -18,12 +19,13 @@ export type StepProgress = (text: string, done?: number, total?: number) => void
  */
 export async function verifyCopy(
   broker: ClusterContext,
-  o: { master: RemoteBroker; follower: Follower; depth: VerifyDepth; progress: StepProgress }
+  o: { master: RemoteBroker; follower: Follower; progress: StepProgress } & StepOptions
 ): Promise<Findings> {
   const { store, config, platform, address: target } = broker
   const { master, follower, depth, progress } = o
   const timeMs = platform.clock.wallMs()
   const findings = new Findings({ source: master.address, target, timeMs, depth })
+  findings.isForced = o.force
   // Members need the key for requests to each other, and otherwise get it only at the cutover.
   await ensureKeys(broker.term, broker.secrets, platform.random)
   progress('comparing topics, groups, offsets and queues')
@@ -37,6 +39,7 @@ export async function verifyCopy(
   const after = await queuedSnapshot(master, broker, await master.settings())
   const spans = compareState({ before, target: own, after }, findings)
   await compareAccounts(broker, master, findings)
+  await compareAccess(broker, master, findings)
   others.compare({ before, after })
   if (store.tables.light.count > 0) findings.omit(LIGHT_NOTE)
   await compareMessages(spans, {

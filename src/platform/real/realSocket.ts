@@ -1,4 +1,6 @@
+import { X509Certificate } from 'node:crypto'
 import type net from 'node:net'
+import type { TLSSocket } from 'node:tls'
 import { type Socket, unmapIpv4 } from '../network.ts'
 import type { ShareConnection } from '../process/sharedConnections.ts'
 import type { ConnectionRecord } from '../sockets/connectionRecord.ts'
@@ -78,6 +80,15 @@ export class RealSocket implements Socket {
 
   get sentBytes(): number {
     return sentBytesOf(this.#socket)
+  }
+
+  peerCertificates(): X509Certificate[] {
+    const chain = new Set<Buffer>()
+    let next = (this.#socket as Partial<TLSSocket>).getPeerCertificate?.(true)
+    // A root is its own issuer.
+    for (; next?.raw !== undefined && !chain.has(next.raw); next = next.issuerCertificate)
+      chain.add(next.raw)
+    return [...chain].map(raw => new X509Certificate(raw))
   }
 
   onConnect(callback: () => void): void {

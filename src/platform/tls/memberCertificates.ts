@@ -81,8 +81,13 @@ export async function expiryOf(
   path: string,
   kind: 'chain' | 'authorities' = 'chain'
 ): Promise<number> {
+  const ends = (await readCertificates(disk, path)).map(({ validTo }) => Date.parse(validTo))
+  return kind === 'chain' ? Math.min(...ends) : Math.max(...ends)
+}
+
+/** Reads the certificates of a PEM file. Rejects if it has none, or an invalid one. */
+export async function readCertificates(disk: Disk, path: string): Promise<X509Certificate[]> {
   const certificates = (await disk.readFile(path)).toString().match(PEM)
   if (certificates === null) throw new Error('it has no certificate')
-  const ends = certificates.map(pem => Date.parse(new X509Certificate(pem).validTo))
-  return kind === 'chain' ? Math.min(...ends) : Math.max(...ends)
+  return certificates.map(pem => new X509Certificate(pem))
 }

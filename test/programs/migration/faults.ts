@@ -1,4 +1,5 @@
 /** Pauses and kills within a step of the migration. */
+import assert from 'node:assert/strict'
 import { setTimeout as pause } from 'node:timers/promises'
 import {
   type MigrationStatus,
@@ -57,7 +58,7 @@ export class Faults {
     ])
     const isLate = !isShort && random.chance(0.6)
     const delayMs = random.int(0, isLate || isShort ? 100 : 3_000)
-    const attempt = () => runbook.members[0]!.attempt(runbook.page.line(`migrate ${step}`))
+    const attempt = () => runbook.attempt(step)
     const first = attempt()
     const leader = fault === null ? null : await this.#leaderAt(isLate ? LAST_PHASE : /./, first)
     if (fault !== null && leader !== null) {
@@ -74,6 +75,7 @@ export class Faults {
       outcome = await attempt()
     }
     log(outcome.output)
+    if (step === 'cutover') assert.match(outcome.output, /clients +[1-9]\d* of \d+ have arrived/)
     return leader !== null && fault !== 'mqadmin is killed'
   }
 

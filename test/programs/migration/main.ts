@@ -5,7 +5,8 @@
  *                             [--rounds 1] [--jobs 1] [--java] [--plain]
  *
  * Without `--plain`, clients verify the servers' certificate, and the new members enforce TLS and
- * have member certificates, as in docs/operating/production.md.
+ * have member certificates, as in docs/operating/production.md. A single master and its name server
+ * enforce TLS too. The clients' access depends on their address.
  *
  * Each seed makes a random history, replaces RocketMQ with three members while clients run, adds
  * more history, and rolls back; `--rounds` times. Then it stops RocketMQ and imports its store.
@@ -16,7 +17,7 @@
  * seed that fails keeps its logs and stores in TMPDIR.
  * Needs JDK 17, Maven, iproute2, procps and namespaces.
  */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import process from 'node:process'
@@ -43,8 +44,6 @@ const { values: options } = parseArgs({
     source: { type: 'string' },
     rounds: { type: 'string', default: '1' },
     jobs: { type: 'string', default: '1' },
-    // The file in which a seed's process leaves its further results.
-    cases: { type: 'string' },
     java: { type: 'boolean', default: false },
     plain: { type: 'boolean', default: false }
   }
@@ -59,22 +58,17 @@ if (!isInside()) {
   const [first = 1, last = first] = options.seeds.split('..').map(Number)
   let next = first
   const results: boolean[] = []
-  const folder = mkdtempSync(join(tmpdir(), 'ledgermq-rehearsals-'))
   for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => (next = last + 1))
   const work = async (): Promise<void> => {
     while (next <= last) {
       const seed = next++
-      const file = join(folder, `${seed}.json`)
-      const args = [...process.argv.slice(2), '--seeds', String(seed), '--cases', file]
+      const args = [...process.argv.slice(2), '--seeds', String(seed)]
       const isOk = (await runOnCluster({ plain: options.plain, network: NETWORK }, args)) === 0
-      const cases: Record<string, boolean> = isOk ? JSON.parse(readFileSync(file, 'utf8')) : {}
-      cases[`${kindOf(seed)} of ${release}, seed ${seed}`] = isOk
-      for (const [title, holds] of Object.entries(cases))
-        console.log(`${holds ? 'ok' : 'not ok'} ${results.push(holds)} - ${title}`)
+      const title = `${kindOf(seed)} of ${release}, seed ${seed}`
+      console.log(`${isOk ? 'ok' : 'not ok'} ${results.push(isOk)} - ${title}`)
     }
   }
   await Promise.all(Array.from({ length: jobs }, work))
-  rmSync(folder, { recursive: true })
   console.log(`1..${results.length}`)
   process.exit(results.includes(false) ? 1 : 0)
 }
@@ -89,7 +83,6 @@ process.once('uncaughtException', fail)
 setTimeout(() => fail(new Error('the seed does not end')), SEED_MS_MAX)
 const rehearsal = new Rehearsal(runbook, source, Number(options.seeds), java)
 await rehearsal.run(Number(options.rounds)).catch(fail)
-writeFileSync(options.cases!, JSON.stringify(rehearsal.cases))
 console.log(`# seed ${options.seeds} took ${cost()}`)
 await Promise.all([runbook.stop(), source.stop()])
 rmSync(directory, { recursive: true })

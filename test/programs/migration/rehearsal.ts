@@ -18,7 +18,8 @@ import {
   NAME_SERVER,
   SEGMENT_BYTES,
   type Source,
-  TRANSACTION_TIMEOUT_MS
+  TRANSACTION_TIMEOUT_MS,
+  WHITELISTED
 } from './source.ts'
 import { randomStorage } from './storage.ts'
 import { TIMED, TRAFFIC, Traffic } from './traffic.ts'
@@ -51,8 +52,6 @@ const BORN_TIME_END = 47
 const SAMPLE_ADMIN = { accessKey: 'rocketmq2', secretKey: '12345678' }
 
 export class Rehearsal {
-  /** Results that do not end the rehearsal, by title. */
-  readonly cases: Record<string, boolean> = {}
   readonly #runbook: Runbook
   readonly #source: Source
   readonly #random: SeededRandom
@@ -61,7 +60,7 @@ export class Rehearsal {
   #java: DefaultClients | null = null
   readonly #masterClient = new MasterClient()
   readonly #history: History
-  readonly #traffic = new Traffic()
+  readonly #traffic: Traffic
   readonly #pops: Pops | null
   /** Address of the last master that was replaced. */
   #replaced = ''
@@ -75,7 +74,9 @@ export class Rehearsal {
     this.#faults = new Faults(runbook, source, SeededRandom.ofHistory(-seed))
     if (source.release >= '5.5') source.storage = randomStorage(this.#random)
     this.#history = new History(this.#masterClient, this.#random, source)
+    this.#traffic = new Traffic(source.is4 ? WHITELISTED : APPLICATION)
     this.#pops = source.is4 ? null : new Pops(this.#masterClient, this.#random)
+    runbook.isStricter = IS_PRODUCTION && !source.enforcesTls
     runbook.settings = SMALL + (hasDefaults ? '' : SHORT_CUTOVER)
   }
 
@@ -85,8 +86,7 @@ export class Rehearsal {
     await this.#source.start()
     await this.#makeHistory()
     if (IS_PRODUCTION)
-      this.cases["the check says that the new members need RocketMQ's certificate"] =
-        await this.#runbook.warnsOfTls()
+      assert.match(await this.#runbook.checkWithoutTls(), /(enforcing|permissive), certificate /)
     await this.#traffic.start(!this.#source.is4)
     for (let round = 0; round < rounds; round++) await this.#rollBack(await this.#replace())
     await this.#traffic.stop()
@@ -177,7 +177,9 @@ export class Rehearsal {
       this.#traffic
     ]
     log('clients run')
-    assert.match(await runbook.prepare(), /Nothing prevents/)
+    const report = await runbook.prepare()
+    assert.match(report, /Nothing prevents/)
+    if (IS_PRODUCTION) assert.match(report, /new members .+certPath.+new name server .+certPath/s)
     await this.#pops?.run()
     await runbook.start(0, 1, 2)
     log('the members run')
@@ -245,8 +247,7 @@ export class Rehearsal {
     const first = (await readQueue(masterClient, TRAFFIC, 0)).messages[0]!
     const position = first.physicalOffset + BORN_TIME_END
     source.invert(masterClient.address, position)
-    const line = runbook.page.line('migrate cutover')
-    const { status, output } = await runbook.members[0]!.attempt(line)
+    const { status, output } = await runbook.attempt('cutover')
     source.invert(masterClient.address, position)
     assert.match(output, /DIFFERENCE: message Traffic\/0: offset \d+ has another message/)
     assert.equal(status, 1)

@@ -1,5 +1,6 @@
 /** The command lines of docs/start/migration.md, on the machines of its example. */
 import { cpSync, readdirSync, rmSync } from 'node:fs'
+import type { MigrationStep } from '../../../src/protocol/index.ts'
 import { Links } from '../chaos/links.ts'
 import { installRemoteShell, Machine, until } from '../operating/machines.ts'
 import { Page, type Values } from '../operating/pages.ts'
@@ -21,6 +22,8 @@ export class Runbook {
   readonly members: Machine[]
   /** Lines that are added to the members' files. */
   settings = ''
+  /** Whether the members reject plaintext that RocketMQ accepts, which needs `-f`. */
+  isStricter = false
 
   static async open(directory: string): Promise<Runbook> {
     const links = new Links(NETWORK)
@@ -49,6 +52,12 @@ export class Runbook {
     return this.members[0]!.run(this.page.line(containing, values))
   }
 
+  /** Runs a step on the first new machine, whatever its exit status. */
+  attempt(step: MigrationStep): ReturnType<Machine['attempt']> {
+    const force = this.isStricter && step !== 'rollback' ? ' -f' : ''
+    return this.members[0]!.attempt(this.page.line(`migrate ${step}`) + force)
+  }
+
   /** Runs the check, and copies the files that it writes to the other machines. */
   async prepare(): Promise<string> {
     const [first, ...others] = this.members as [Machine, ...Machine[]]
@@ -64,11 +73,11 @@ export class Runbook {
     return report
   }
 
-  /** Resolves to whether the check mentions TLS to an operator who has not set it up. */
-  async warnsOfTls(): Promise<boolean> {
+  /** Resolves to the check's output for an operator who has not set it up. */
+  async checkWithoutTls(): Promise<string> {
     const line = this.page.line('migrate check -b 10.0.0.11:10911 -m', { [FILES]: 'unsecured' })
     const { output } = await this.members[0]!.attempt(`unset JAVA_OPT_EXT\n${line}`)
-    return /\bTLS\b|\bcertificate\b/.test(output)
+    return output
   }
 
   /** Starts the members with the given numbers. */

@@ -35,6 +35,9 @@ export const NAME_SERVER = '10.0.0.1:9876'
 export const CONTROLLER_ADDRESS = '10.0.0.1:9878'
 export const ADMIN = { accessKey: 'operator', secretKey: 'secret-of-operator' }
 export const APPLICATION = { accessKey: 'application', secretKey: 'secret-of-application' }
+export const CLIENT_HOST = '10.0.0.1'
+/** An account of 4.x that has no permissions, except by its `whiteRemoteAddress`. */
+export const WHITELISTED = { accessKey: 'whitelisted', secretKey: 'secret-of-whitelisted' }
 /** The delay levels of a history. Retries use the third and later ones. */
 export const LEVELS_SECONDS = [1, 2, 4, 8, 15, 25]
 export const SEGMENT_BYTES = 2 * 1024 * 1024
@@ -56,6 +59,9 @@ accounts:
     defaultGroupPerm: SUB
     topicPerms:
       - Secret=DENY
+  - accessKey: ${WHITELISTED.accessKey}
+    secretKey: ${WHITELISTED.secretKey}
+    whiteRemoteAddress: ${CLIENT_HOST}
 `
 
 const SETTINGS = {
@@ -91,7 +97,7 @@ const SETTINGS = {
 }
 
 /**
- * RocketMQ has the certificate that clients verify, and its servers use plaintext among themselves.
+ * RocketMQ has the certificate that clients verify.
  * Without a certificate, TLS is off, so that a server does not generate a key for each of its ports.
  */
 const TLS = IS_PRODUCTION ? localized(tlsFile()).trim().split('\n') : ['tls.server.mode=disabled']
@@ -154,6 +160,11 @@ export class Source {
 
   get is4(): boolean {
     return this.release < '5'
+  }
+
+  /** The brokers of a group use plaintext among themselves. */
+  get enforcesTls(): boolean {
+    return IS_PRODUCTION && this.kind === 'master'
   }
 
   /** Resolves when the processes are spawned. */
@@ -298,6 +309,7 @@ export class Source {
       `-Djava.io.tmpdir=${root}`,
       ...JAVA_17_FLAGS
     ]
+    if (this.enforcesTls) options.push('-Dtls.server.mode=enforcing')
     if (!this.is4) options.push(...HOT_LOOPS)
     options.push(`-Drmq.logback.configurationFile=${root}/${LOGBACK_5}`)
     if (existsSync(this.#archive)) options.push(`-XX:SharedArchiveFile=${this.#archive}`)

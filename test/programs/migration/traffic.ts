@@ -3,6 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { SLOW_MS } from '../../../src/client/cluster/leaderWatch.ts'
 import { Producer, PushConsumer } from '../../../src/client/index.ts'
 import { silentLogger } from '../../../src/platform/index.ts'
+import type { Credentials } from '../../../src/protocol/index.ts'
 import { until } from '../operating/machines.ts'
 import { platform } from '../production/environment.ts'
 import { log } from './log.ts'
@@ -39,13 +40,18 @@ export class Traffic {
   readonly #received = new Map<number, string>()
   /** Sends that were pending long enough for the producer to retry them. */
   readonly #slow = new Set<number>()
-  readonly #producer = new Producer({ ...CLIENT, group: 'TrafficProducer' })
+  readonly #producer: Producer
   #consumer: PushConsumer | null = null
   /** Due times of the acknowledged timer messages, which are also their bodies. */
   readonly #timers: number[] = []
   #sending: Promise<unknown> | null = null
   #isSending = true
   #isBusy = false
+
+  constructor(producer: Credentials) {
+    const { accessKey, secretKey } = producer
+    this.#producer = new Producer({ ...CLIENT, accessKey, secretKey, group: 'TrafficProducer' })
+  }
 
   /** With `hasTimers`, timer messages fall due all the time. */
   async start(hasTimers: boolean): Promise<void> {

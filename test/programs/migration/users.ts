@@ -2,20 +2,21 @@
 import assert from 'node:assert/strict'
 import { type Credentials, RequestCode, ResponseCode } from '../../../src/protocol/index.ts'
 import { MasterClient } from './masterClient.ts'
-import { ADMIN, APPLICATION } from './source.ts'
+import { ADMIN, APPLICATION, CLIENT_HOST } from './source.ts'
 
 const json = (value: object): Buffer => Buffer.from(JSON.stringify(value))
 
-/** Creates a user who may send and consume, except in the topic Secret. */
+/** Creates a user who may send and consume from the clients' machine, except in the topic Secret. */
 export async function createUser(
   masterClient: MasterClient,
   { accessKey, secretKey }: Credentials
 ): Promise<void> {
   const user = { username: accessKey, password: secretKey, userType: 'Normal' }
   await masterClient.call(RequestCode.AUTH_CREATE_USER, { username: accessKey }, json(user))
+  const sourceIps = [CLIENT_HOST]
   const entries = [
-    { resource: 'Topic:*', actions: ['Pub', 'Sub', 'Get'], decision: 'Allow' },
-    { resource: 'Group:*', actions: ['Sub', 'Get'], decision: 'Allow' },
+    { resource: 'Topic:*', actions: ['Pub', 'Sub', 'Get'], sourceIps, decision: 'Allow' },
+    { resource: 'Group:*', actions: ['Sub', 'Get'], sourceIps, decision: 'Allow' },
     { resource: 'Topic:Secret', actions: ['Pub', 'Sub', 'Get'], decision: 'Deny' }
   ]
   const subject = `User:${accessKey}`

@@ -97,12 +97,13 @@ async function migrationStep(
   const { leaderId } = store.raft
   if (migration === null)
     return raftResponse({ refusal: 'notCopying', text: NO_MIGRATION, leaderId })
-  const { step = '', id = '', depth = 'sample', rateLimit = '' } = request.header
+  const { step = '', id = '', depth = 'sample', force = false, rateLimit = '' } = request.header
   if (id !== '' && !ID.test(id)) return invalidParameter(request, 'id: use up to 32 letters')
   if (depth !== 'all' && depth !== 'sample')
     return invalidParameter(request, `depth = ${depth}: use all or sample`)
   const named = fixedStep ?? (step === 'verify' || step === 'rollback' ? step : null)
-  if (named !== null) return raftResponse({ ...migration.start(named, id, depth), leaderId })
+  if (named !== null)
+    return raftResponse({ ...migration.start(named, id, { depth, force }), leaderId })
   if (step !== 'copy' || !WHOLE_NUMBER.test(rateLimit))
     return invalidParameter(request, 'step: use verify, rollback, or copy with a rateLimit')
   return raftResponse({ ...(await migration.limitRate(Number(rateLimit))), leaderId })

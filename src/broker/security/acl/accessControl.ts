@@ -102,6 +102,11 @@ export class AccessControl implements Accounts {
     return this.#files.all.get(this.#mainFile)?.file?.whiteTexts ?? []
   }
 
+  /** Returns the `globalWhiteRemoteAddresses` of all files. */
+  allWhiteTexts(): string[] {
+    return [...this.#files.all.values()].flatMap(({ file }) => file?.whiteTexts ?? [])
+  }
+
   trusts(host: Buffer): boolean {
     return this.#rules.whiteAddresses.some(rule => isListed(host, rule))
   }

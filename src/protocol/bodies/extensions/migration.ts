@@ -3,9 +3,32 @@
 /** How many messages a verification compares: every one, or some of each queue. */
 export type VerifyDepth = 'all' | 'sample'
 
+/** The operator's choices for a step. */
+export interface StepOptions {
+  readonly depth: VerifyDepth
+  /** Whether the step proceeds although clients may lose or gain access. */
+  readonly force: boolean
+}
+
+/** A producer or consumer, as RocketMQ lists it. */
+export interface SourceClient {
+  readonly clientId: string
+  readonly address: string
+  /** One of its groups. */
+  readonly group: string
+}
+
 /** Something that clients would see differently on the two sides. */
 export interface Difference {
-  readonly kind: 'topic' | 'group' | 'account' | 'offset' | 'queue' | 'message' | 'pending'
+  readonly kind:
+    | 'topic'
+    | 'group'
+    | 'account'
+    | 'access'
+    | 'offset'
+    | 'queue'
+    | 'message'
+    | 'pending'
   /** A name, such as `Orders/3` for a queue. */
   readonly subject: string
   readonly text: string
@@ -65,6 +88,13 @@ export interface VerifyReport {
   readonly differenceCount: number
   /** The first hundred. */
   readonly differences: readonly Difference[]
+  /** Cutover only: RocketMQ's clients, and those of which the leader had no heartbeat. */
+  readonly clients?: {
+    readonly count: number
+    readonly missingCount: number
+    /** The first hundred. */
+    readonly missing: readonly SourceClient[]
+  }
   /** Items that could not be compared. */
   readonly notes: readonly string[]
 }
@@ -132,5 +162,7 @@ export interface MigrationStatus {
   readonly run: StepStatus | null
   /** The verification with which the group has replaced the master. */
   readonly cutover: VerifyReport | null
+  /** Those of its missing clients that are not connected to this member now. */
+  readonly missingClients?: readonly SourceClient[]
   readonly rollback: RollbackReport | null
 }

@@ -19,7 +19,7 @@ const acl = { ...forOperators, fields: { subject: optText }, body: bodies.AclInf
 const groupChange = { ...forOperators, responseBody: bodies.RaftResponseBody }
 const step = {
   ...groupChange,
-  fields: { step: optText, id: optText, depth: optText, rateLimit: decimal }
+  fields: { step: optText, id: optText, depth: optText, force: flag, rateLimit: decimal }
 }
 const backup = { actions: ['Backup'], all: 'Cluster', audit: 'always' } as const
 
