@@ -14,6 +14,7 @@ import { ClusterMetadata } from './core/clusterMetadata/index.ts'
 import { LargeResponses } from './core/largeResponses.ts'
 import type { LeaderTerm } from './core/leaderTerm.ts'
 import { FairLimits, StateMemory } from './core/limits/index.ts'
+import { AccountsLease } from './core/members/accountsLease.ts'
 import { MemberLinks } from './core/members/memberLinks.ts'
 import { Quotas } from './core/quotas/index.ts'
 import { BrokerStats, MemoryReports, RuntimeRates } from './core/stats/index.ts'
@@ -70,6 +71,7 @@ export class Broker implements AdminContext {
   readonly access: AccessControl | null
   readonly auth: AuthService
   readonly gate: AccessGate
+  readonly accountsLease: AccountsLease = new AccountsLease(this)
   readonly audit: BrokerAudit
   readonly accountChanges: AccountChanges
   readonly members: MemberLinks

@@ -104,6 +104,7 @@ export function createFeatures(
   )
   const all: Feature<AdminContext>[] = [
     // core
+    broker.accountsLease,
     broker.stats,
     broker.rates,
     broker.quotas,

@@ -247,6 +247,8 @@ export interface RaftStatus {
   readonly commitIndex: number
   /** Number of committed entries that this follower lacks, according to its leader; otherwise 0. */
   readonly behind: number
+  /** The commit index that this follower's leader has announced; otherwise 0. */
+  readonly leaderCommit: number
   readonly lastIndex: number
   readonly appliedIndex: number
   readonly durableIndex: number

@@ -417,6 +417,7 @@ export class FakeNode implements RaftNode {
       sustainedSyncMs: 0,
       commitIndex: this.log.commitIndex,
       behind: 0,
+      leaderCommit: 0,
       lastIndex: this.log.entries.length,
       appliedIndex: this.appliedIndex,
       durableIndex: this.durableIndex,

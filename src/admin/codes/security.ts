@@ -46,5 +46,12 @@ export const securityCodes: LogCodes = {
       'The group encrypts its secrets with a key that this member does not have, so it could authenticate nobody. It stops.',
     remedy:
       'Set `secretsKeyPath` to a copy of the other members’ file. After a restore, add the key that was active at the time of the backup.'
+  },
+  LMQ3587: {
+    level: 'warn',
+    summary:
+      'This member has not been up to date with a leader for `accountsLeaseMillis`, or since its start, so it may have missed a revocation. It still responds to operators.',
+    remedy:
+      'Find the cause with `mqadmin raftStatus`. To let it serve by its old accounts meanwhile, run `mqadmin updateBrokerConfig -b <address> -k accountsLeaseMillis -v 0`.'
   }
 }

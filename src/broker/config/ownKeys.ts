@@ -94,6 +94,11 @@ export const ownKeys = {
     'start',
     'With raftSecret: members without it are rejected. Use false while rolling the secret out to a running group.'
   ),
+  accountsLeaseMillis: intKey(
+    15_000,
+    'now',
+    'With access control: how long a member or slave serves messages without contact to its leader, which may have revoked an account, ms. 0 means no limit.'
+  ),
   raftTlsKeyPath: stringKey(
     '',
     'start',

@@ -6,6 +6,7 @@ import type { LiveConfig } from '../config/index.ts'
 import type { ClusterMetadata } from './clusterMetadata/index.ts'
 import type { LeaderTerm } from './leaderTerm.ts'
 import type { FairLimits } from './limits/index.ts'
+import type { AccountsLease } from './members/accountsLease.ts'
 import type { MemberLinks } from './members/memberLinks.ts'
 import type { Quotas } from './quotas/quotas.ts'
 import type { Secrets } from './secrets/index.ts'
@@ -39,6 +40,7 @@ export interface CoreContext {
   readonly memoryReports: MemoryReports
   /** Decides what clients may do; everything if no access control is configured. */
   readonly gate: AccessGate
+  readonly accountsLease: AccountsLease
   readonly audit: AuditTrail
   /** `brokerIP1:port`, as clients and name servers know it. */
   readonly address: string

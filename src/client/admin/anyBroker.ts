@@ -1,7 +1,12 @@
-import type { Checked, FieldsOf, RequestCode } from '../../protocol/index.ts'
+import {
+  type Checked,
+  type FieldsOf,
+  type RequestCode,
+  ResponseCode
+} from '../../protocol/index.ts'
 import type { CallOptions, ResponseOf } from '../cluster/caller.ts'
 import type { Requester } from '../cluster/requester.ts'
-import { ClientError } from '../errors.ts'
+import { ClientError, isRejection } from '../errors.ts'
 import { TtlCache } from '../ttlCache.ts'
 import { NameServerAdmin } from './adminNameServer.ts'
 
@@ -19,7 +24,7 @@ export class AnyBroker {
   }
 
   /**
-   * Resolves to the response of the first reachable broker. Rejects if that broker rejects the
+   * Resolves to the response of the first available broker. Rejects if that broker rejects the
    * request, or if none is reachable.
    */
   async request<C extends RequestCode, F extends FieldsOf<C>>(
@@ -33,8 +38,8 @@ export class AnyBroker {
       try {
         return await this.#backend.caller.request<C, F>(address, code, fields, options)
       } catch (error) {
-        if (!(error instanceof ClientError && error.retryable) || error.code === 'REFUSED')
-          throw error
+        const isSilent = error instanceof ClientError && error.retryable && error.code !== 'REFUSED'
+        if (!isSilent && !isRejection(error, ResponseCode.SERVICE_NOT_AVAILABLE)) throw error
         failure = error
         // A silent broker stays listed for two minutes, and would delay every query.
         addresses.push(...addresses.splice(addresses.indexOf(address), 1))

@@ -49,6 +49,7 @@ export const TRAITS = {
   servedWithoutMaster: 'A slave handles it itself while its master is down.',
   aboutThisMember: 'No other member responds for the addressed one while that restarts.',
   servedAfterRemoval: 'A node that was removed from its group still handles it.',
+  needsCurrentAccounts: 'A member whose accounts may be outdated rejects it, even for operators.',
   sentByMembers: "Members also send it on their own behalf, authorized by the group's key.",
   tracksClient: 'During a migration, it is both relayed to the RocketMQ master and handled here.',
   aboutClients:

@@ -412,9 +412,8 @@ export class Raft implements RaftCore {
     return this.#s.commitIndex
   }
 
-  get behind(): number {
-    const { role, log } = this.#s
-    return role.kind === 'follower' ? Math.max(0, role.leaderCommit - log.lastIndex) : 0
+  get leaderCommit(): number {
+    return this.#s.role.kind === 'follower' ? this.#s.role.leaderCommit : 0
   }
 
   get listing(): Listing {

@@ -458,8 +458,8 @@ export interface RaftCore {
   /** Whether a `tick` of this count may begin a transfer. */
   mayHandOverIn(ticks: number): boolean
   readonly commitIndex: number
-  /** Number of committed entries that this follower lacks, according to its leader; otherwise 0. */
-  readonly behind: number
+  /** The commit index that this follower's leader has announced; otherwise 0. */
+  readonly leaderCommit: number
   readonly listing: Listing
   /** Whether this node follows a leader that no name server lists. */
   readonly leaderUnlisted: boolean

@@ -163,8 +163,8 @@ export class Driver {
       options.diskRejectRatio ?? (() => DISK_REJECT_RATIO),
       {
         mayFreeSpace: () => this.#mayFreeSpace(),
-        awaitsState: () => core.lacksState && core.behind > 0,
-        isBehind: () => core.behind > 0,
+        awaitsState: () => core.lacksState && core.leaderCommit > core.lastIndex,
+        isBehind: () => core.leaderCommit > core.lastIndex,
         storageLatency: ms => this.deliver({ kind: 'storageLatency', ms }),
         diskPressure: (level, freePermille, trimTo) => {
           if (level === 'reject') this.flushProposals()
@@ -297,7 +297,7 @@ export class Driver {
     // Such a node applies nothing until it gets more from the leader.
     if (core.lacksState || core.damaged) return false
     if (applier.appliedIndex < core.commitIndex) return true
-    return core.behind > 0 && (log.isFreeing || host.isTrimming())
+    return core.leaderCommit > core.lastIndex && (log.isFreeing || host.isTrimming())
   }
 
   #apply(entries: readonly Entry[]): void {

@@ -53,15 +53,17 @@ export class Lags {
   tick(): void {
     const atMs = this.#clock.monotonicMs()
     if (atMs - (this.#commits.at(-1)?.atMs ?? Number.NEGATIVE_INFINITY) < SAMPLE_MS) return
-    const { behind, lastIndex, commitIndex } = this.#core
-    add(this.#commits, { atMs, value: behind > 0 ? lastIndex + behind : commitIndex })
+    const { leaderCommit, lastIndex, commitIndex } = this.#core
+    add(this.#commits, { atMs, value: leaderCommit > lastIndex ? leaderCommit : commitIndex })
     if (!this.#isMeasuring) void this.#measure(atMs)
   }
 
   /** Returns null unless this node follows and lags. Only its leader knows the figures. */
   ofSelf(): CatchUpStatus | null {
-    const { lacksState, behind, lastIndex } = this.#core
-    return lacksState || (behind > 0 && lastIndex < this.#dueIndex(0)) ? UNKNOWN : null
+    const { lacksState, leaderCommit, lastIndex } = this.#core
+    return lacksState || (leaderCommit > lastIndex && lastIndex < this.#dueIndex(0))
+      ? UNKNOWN
+      : null
   }
 
   /** Returns null if the follower keeps up, or is not connected. */

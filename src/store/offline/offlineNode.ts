@@ -185,6 +185,7 @@ export class OfflineNode implements RaftNode {
       sustainedSyncMs: 0,
       commitIndex: this.commitIndex,
       behind: 0,
+      leaderCommit: 0,
       lastIndex: this.#log.lastIndex,
       appliedIndex: this.appliedIndex,
       durableIndex: this.durableIndex,

@@ -13,7 +13,7 @@ import {
 import { NotLeaderError } from '../../../raft/index.ts'
 import type { Connection, RequestHandler } from '../../../remoting/index.ts'
 import { StoreError, UpgradeRequiredError } from '../../../store/index.ts'
-import { originOf } from '../../core/caller.ts'
+import { clientOf, originOf } from '../../core/caller.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import { directCaller, markNotLeader, unwrapForwarded } from '../../core/members/mark.ts'
 import { quotaResponse, REJECTION_DELAY_MS } from '../../core/quotas/index.ts'
@@ -149,7 +149,7 @@ export class Dispatcher {
         request,
         connection,
         () =>
-          gate.rejection(request, connection) ??
+          this.#denial(handler, request, connection) ??
           this.#connectionRejection(request, connection) ??
           handle(request, connection)
       )
@@ -162,6 +162,14 @@ export class Dispatcher {
           : check(request, connection)
       )
     }
+  }
+
+  /** Returns the gate's rejection, or a temporary one if this member may lack a new password. */
+  #denial(handler: Handler, request: RemotingCommand, from: Connection): RemotingCommand | null {
+    const { gate, accountsLease } = this.#broker
+    const denial = gate.rejection(request, from)
+    const isUncertain = denial !== null && accountsLease.isExpired && !handler.aboutThisMember
+    return isUncertain ? accountsLease.rejection() : denial
   }
 
   /** Counts the connection for its account, or closes it if the account has too many. */
@@ -230,12 +238,25 @@ export class Dispatcher {
       return response(ResponseCode.SERVICE_NOT_AVAILABLE, this.rejectionReason)
     if (handler.aboutThisMember === true && caller.connection.isRelayed)
       return response(ResponseCode.SERVICE_NOT_AVAILABLE, 'this broker is restarting')
+    const lacksLease =
+      this.#broker.accountsLease.isExpired && needsLease(handler, request, caller, this.#broker)
     const needsLeader =
       handler.receiver === 'leader' ||
       (handler.needsKnownConsumers === true && !caller.forwarded && !this.#broker.knowsConsumers())
     if (needsLeader && !this.#acceptsNewWrites() && !this.#confirmsRestore(handler)) {
       const isLocal = handler.servedWithoutMaster === true && this.#broker.lacksMaster()
-      if (!isLocal) return this.#forwardToLeader(handler, request, caller)
+      if (!isLocal || lacksLease) return this.#forwardToLeader(handler, request, caller)
+    }
+    if (lacksLease) {
+      const { accountsLease } = this.#broker
+      if (accountsLease.starting !== null)
+        return accountsLease.starting.then(
+          () =>
+            this.#denial(handler, request, caller.connection) ??
+            this.#dispatch(handler, request, caller)
+        )
+      // The pull path also suggests another member.
+      if (handler.effect !== 'pulls') return accountsLease.rejection()
     }
     const reply = this.#call(handler, request, caller)
     return reply instanceof Promise
@@ -344,6 +365,23 @@ export class Dispatcher {
       broker.term.isActive
     )
   }
+}
+
+/**
+ * Returns whether a member with outdated accounts must not handle a request. Operators can diagnose
+ * and recover its group, and clients stay registered, so that they resume without a rebalance.
+ */
+function needsLease(
+  handler: Handler,
+  request: RemotingCommand,
+  caller: Caller,
+  { gate }: ClusterContext
+): boolean {
+  if (handler.needsCurrentAccounts || handler.countsAsRead) return true
+  if (handler.aboutThisMember || handler.aboutClients || caller.forwarded) return false
+  if (handler.effect !== 'reads') return true
+  const needsPolicy = handler.permission.actions.length > 0
+  return needsPolicy && !gate.allows(clientOf(request, caller), gate.operating[0]!)
 }
 
 /** Tools reset offsets by committing them, so only those of a group's consumers are exempt. */

@@ -38,6 +38,7 @@ import { PullChecks } from './checks.ts'
 import { FollowerReads } from './followerReads.ts'
 import { MemberLag } from './lag.ts'
 import { Pull } from './pull.ts'
+import { pullCode } from './pullCode.ts'
 import { QueriedSubscriptions } from './queriedSubscriptions.ts'
 import { BACKLOG_BUDGET_MS, PullScheduler, TAIL_BUDGET_MS } from './scheduler.ts'
 
@@ -59,6 +60,7 @@ type Needs = Pick<
   | 'rates'
   | 'otherGroups'
   | 'gate'
+  | 'accountsLease'
   | 'limits'
   | 'quotas'
   | 'audit'
@@ -97,27 +99,6 @@ const tooManyHeld = response(
   ResponseCode.SYSTEM_BUSY,
   'too many pulls wait for messages, see pullThreadPoolQueueCapacity'
 )
-
-/** Returns RocketMQ's response code for a read at `offset` (`PullMessageProcessor`). */
-function pullCode(status: PullStatus, offset: number): number {
-  switch (status) {
-    case PullStatus.FOUND:
-      return ResponseCode.SUCCESS
-    case PullStatus.NO_MATCHED_MESSAGE:
-    case PullStatus.MESSAGE_WAS_REMOVING:
-    case PullStatus.NO_MEMORY:
-      return ResponseCode.PULL_RETRY_IMMEDIATELY
-    case PullStatus.NO_MATCHED_LOGIC_QUEUE:
-    case PullStatus.NO_MESSAGE_IN_QUEUE:
-      return offset === 0 ? ResponseCode.PULL_NOT_FOUND : ResponseCode.PULL_OFFSET_MOVED
-    case PullStatus.OFFSET_FOUND_NULL:
-    case PullStatus.OFFSET_OVERFLOW_ONE:
-      return ResponseCode.PULL_NOT_FOUND
-    case PullStatus.OFFSET_OVERFLOW_BADLY:
-    case PullStatus.OFFSET_TOO_SMALL:
-      return ResponseCode.PULL_OFFSET_MOVED
-  }
-}
 
 /**
  * Handles PULL_MESSAGE (11) and LITE_PULL_MESSAGE (361), from the frame to the bytes of the
@@ -186,7 +167,8 @@ export class PullPath {
     from: Connection
   ): string | null {
     const signed = this.#signed
-    const { gate, quotas } = this.#broker
+    const { gate, quotas, accountsLease } = this.#broker
+    if (accountsLease.isExpired) return null
     const isAdmitted =
       signed.scan(frame) && gate.admits(signed, code, frame.body, from, topic, consumerGroup)
     return isAdmitted ? quotas.payerOf(signed, code, from) : null
@@ -246,7 +228,7 @@ export class PullPath {
   }
 
   #run(pull: Pull, first: boolean): void {
-    const { quotas } = this.#broker
+    const { quotas, accountsLease } = this.#broker
     const spansGapsUntil = this.#offsets.toStore(pull)
     if (pull.part !== null && this.#static.hasMoved(pull.topic, pull.part)) {
       this.#redirect(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, 'QUEUE_MOVED', pull.offset)
@@ -254,9 +236,14 @@ export class PullPath {
     }
     // Before the checks, whose tables may be outdated, and the read, whose disk may hang.
     const mayWait = (pull.sysFlag & PullSysFlag.suspend) !== 0
-    const isForLeader = (this.lag.isBehindLeader && first) || this.followerReads.awaitsReset(pull)
+    const isBehind = accountsLease.isExpired ? this.lag.lags : this.lag.isBehindLeader && first
+    const isForLeader = isBehind || this.followerReads.awaitsReset(pull)
     if (isForLeader && mayWait && !this.lag.hasReturned(pull)) {
       this.#redirect(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, MEMBER_LAGS, pull.offset)
+      return
+    }
+    if (accountsLease.isExpired) {
+      pull.connection.respond(pull, accountsLease.rejection())
       return
     }
     const usage = quotas.of(pull.account)

@@ -6,6 +6,7 @@ import { decimal, flag, long, optInt, optLong, optText, text } from '../fields.t
 import { clusterGet, operators, servers } from '../permission.ts'
 
 const status = ['member', 'reads', 'errorCode', 'aboutThisMember'] as const
+const secretRead = ['member', 'reads', 'errorCode', 'needsCurrentAccounts'] as const
 const write = ['leader', 'writes', 'errorCode'] as const
 const forOperators = { permission: operators }
 /** `keepOldSeconds`: how long the replaced password stays valid. */
@@ -73,13 +74,13 @@ export const brokerRequests = {
   AUTH_CREATE_USER: define(3001, [...write, 'auditsBody'], user),
   AUTH_UPDATE_USER: define(3002, [...write, 'auditsBody'], user),
   AUTH_DELETE_USER: define(3003, write, { ...forOperators, fields: { username: optText } }),
-  AUTH_GET_USER: define(3004, ['member', 'reads', 'errorCode'], {
+  AUTH_GET_USER: define(3004, secretRead, {
     fields: { username: optText },
     responseBody: bodies.UserInfo,
     permission: { ...clusterGet, audit: 'always' }
   }),
   /** If `withPasswords` is false, no secret is read. */
-  AUTH_LIST_USER: define(3005, ['member', 'reads', 'errorCode'], {
+  AUTH_LIST_USER: define(3005, secretRead, {
     fields: { filter: optText, withPasswords: flag },
     responseBody: bodies.UserInfos,
     permission: {
@@ -131,7 +132,7 @@ export const brokerRequests = {
    * Without a body, it only fetches the users that changed `since` a count. `client` names the
    * address for which the connection acts, and `demands` announces requests that require checks.
    */
-  CHECK_ACCESS: define(710_005, ['member', 'reads', 'errorCode'], {
+  CHECK_ACCESS: define(710_005, secretRead, {
     fields: { since: optInt, client: optText, demands: flag },
     body: bodies.AccessQuery,
     response: { refusal: optText, quotas: optText, strictness: optInt },
@@ -204,12 +205,16 @@ export const brokerRequests = {
    * Takes a snapshot for a backup, and responds with its manifest. None of its messages was stored
    * after `storeTime`, ms since 1970.
    */
-  RAFT_MAKE_BACKUP: define(710_006, ['member', 'changes', 'errorCode', 'aboutThisMember'], {
-    response: { storeTime: optLong },
-    permission: backup
-  }),
+  RAFT_MAKE_BACKUP: define(
+    710_006,
+    ['member', 'changes', 'errorCode', 'aboutThisMember', 'needsCurrentAccounts'],
+    {
+      response: { storeTime: optLong },
+      permission: backup
+    }
+  ),
   /** Reads at most 1 MiB of a file in the manifest. */
-  RAFT_READ_BACKUP: define(710_007, status, {
+  RAFT_READ_BACKUP: define(710_007, [...status, 'needsCurrentAccounts'], {
     fields: { snapshotId: optText, name: optText, offset: decimal, length: decimal },
     permission: { ...backup, audit: 'once' }
   }),

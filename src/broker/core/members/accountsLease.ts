@@ -1,0 +1,92 @@
+import type { Timer } from '../../../platform/index.ts'
+import { type RemotingCommand, ResponseCode, response } from '../../../protocol/index.ts'
+import type { CoreContext } from '../context.ts'
+import type { Feature } from '../feature.ts'
+
+type Needs = Pick<CoreContext, 'platform' | 'logger' | 'config' | 'store' | 'gate'>
+
+/** Intervals of the checks, while the lease is valid and while clients wait for it, ms. */
+const CHECK_MS = 500
+const EXPIRED_CHECK_MS = 50
+/** Time after the start in which requests wait for the first lease, ms. */
+const FIRST_WAIT_MS = 5_000
+
+/**
+ * Limits how long a member serves by accounts that its group may have revoked. A member renews it
+ * by leading, or by applying what its leader has committed. It starts without one, because it may
+ * have missed a revocation while it was down. Other groups play no part.
+ */
+export class AccountsLease implements Feature {
+  isExpired: boolean = false
+  /** Resolves with the first lease, or after FIRST_WAIT_MS; null from then on. */
+  starting: Promise<void> | null = null
+  readonly #broker: Needs
+  /** Monotonic time up to which this member has all changes, ms. */
+  #renewedMs = Number.NEGATIVE_INFINITY
+  /** A commit index of the leader that is not applied yet, and when it was seen. */
+  #awaited: { index: number; atMs: number } | null = null
+  #startedMs = 0
+  #resume: () => void = () => {}
+  #timer: Timer | null = null
+
+  constructor(broker: Needs) {
+    this.#broker = broker
+  }
+
+  /** Returns the temporary rejection of a request that needs the lease. */
+  rejection(): RemotingCommand {
+    return response(
+      ResponseCode.SERVICE_NOT_AVAILABLE,
+      'this broker is out of contact with its leader, and its accounts may be outdated (accountsLeaseMillis); try again'
+    )
+  }
+
+  start(): void {
+    this.#startedMs = this.#broker.platform.clock.monotonicMs()
+    this.starting = new Promise(resolve => {
+      this.#resume = resolve
+    })
+    this.#check()
+  }
+
+  roleChanged(): void {
+    if (this.#timer !== null) this.#check()
+  }
+
+  stop(): void {
+    this.#timer?.cancel()
+    this.#timer = null
+    this.starting = null
+    this.#resume()
+  }
+
+  #check(): void {
+    const { platform, config, gate, logger } = this.#broker
+    const nowMs = platform.clock.monotonicMs()
+    this.#renew(nowMs)
+    const leaseMs = config.values.accountsLeaseMillis
+    const wasRejecting = this.isExpired && this.starting === null
+    this.isExpired = gate.isOn && leaseMs > 0 && nowMs - this.#renewedMs > leaseMs
+    if (!this.isExpired || nowMs - this.#startedMs >= FIRST_WAIT_MS) {
+      this.starting = null
+      this.#resume()
+    }
+    if (wasRejecting && !this.isExpired) logger.info('The accounts are up to date again')
+    if (!wasRejecting && this.isExpired && this.starting === null)
+      logger.warn('LMQ3587: The accounts may be outdated, so this member serves no messages')
+    this.#timer?.cancel()
+    const delayMs = this.isExpired ? EXPIRED_CHECK_MS : CHECK_MS
+    this.#timer = platform.clock.after(delayMs, () => this.#check())
+  }
+
+  #renew(nowMs: number): void {
+    const { raft } = this.#broker.store
+    const index = raft.ready || raft.leaderId === null ? 0 : raft.status().leaderCommit
+    if (this.#awaited !== null && raft.appliedIndex >= this.#awaited.index) {
+      this.#renewedMs = Math.max(this.#renewedMs, this.#awaited.atMs)
+      this.#awaited = null
+    }
+    if (index > raft.appliedIndex) this.#awaited ??= { index, atMs: nowMs }
+    else if (index > 0 || raft.ready) this.#renewedMs = nowMs
+  }
+}
