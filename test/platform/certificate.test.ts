@@ -35,14 +35,15 @@ t.test(
     for (let round = 0; round < 2; round++)
       t.equal((await writeMemberCertificates(disk, directory, ['n0'], true)).isNewAuthority, true)
     const trusted = (await read('ca.pem')).match(/BEGIN/g)
-    t.equal(trusted?.length, 2, 'the one before stays trusted')
+    t.equal(trusted?.length, 1, 'the one before is revoked')
+    t.equal((await read('ca-both.pem')).match(/BEGIN/g)?.length, 2, 'after the transition')
     const newest = new X509Certificate(await read('ca.pem'))
     t.ok(new X509Certificate(await read('n0.pem')).verify(newest.publicKey))
 
     await disk.remove(join(directory, 'ca.key'))
     await t.rejects(writeMemberCertificates(disk, directory, ['n0'], false), /ca\.key is missing/)
     await writeMemberCertificates(disk, directory, ['n0'], true)
-    t.ok((await read('ca.pem')).includes(newest.toString()), 'also if its key was deleted')
+    t.ok((await read('ca-both.pem')).includes(newest.toString()), 'also if its key was deleted')
 
     await disk.remove(join(directory, 'ca.pem'))
     await t.rejects(writeMemberCertificates(disk, directory, ['n0'], false), /ca\.pem is missing/)

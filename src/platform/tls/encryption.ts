@@ -4,6 +4,7 @@ import { type Logger, silentLogger } from '../logger.ts'
 import { inheritClient } from '../sockets/proxyProtocol.ts'
 import type { TlsSettings } from './tls.ts'
 import { FileIdentity, SelfSignedIdentity, type TlsIdentity } from './tlsIdentity.ts'
+import { VerifiedPeers } from './verifiedPeers.ts'
 
 const HANDSHAKE_TIMEOUT_MS = 10_000
 /** Time after which a server gets new keys for its session tickets, ms. */
@@ -34,6 +35,8 @@ export class Encryption {
   readonly settings: TlsSettings
   readonly #server: TlsIdentity
   readonly #client: TlsIdentity
+  readonly #verifiedClients: VerifiedPeers
+  readonly #verifiedServers: VerifiedPeers
   readonly #protocols: readonly string[]
   /** Called with the server's key and certificates when they are first used, and after a change. */
   onIdentity: (identity: SecureContextOptions) => void = () => {}
@@ -59,6 +62,8 @@ export class Encryption {
     else if (inherited === null) this.#server = SelfSignedIdentity.fallbackFor(settings.server)
     else this.#server = { current: async () => inherited }
     this.#client = new FileIdentity(settings.client, 'client', logger)
+    this.#verifiedClients = new VerifiedPeers(this.#server)
+    this.#verifiedServers = new VerifiedPeers(this.#client)
   }
 
   /** Logs if the server's files have become unusable. Test mode has none, and loads nothing. */
@@ -71,7 +76,7 @@ export class Encryption {
    * paused.
    */
   async accept(plain: Socket, received: () => Buffer): Promise<TLSSocket> {
-    const server = await this.#currentServer()
+    const { server, identity } = await this.#currentServer()
     if (plain.destroyed) throw new Error('closed during the TLS handshake')
     plain.unshift(received())
     const secure = await new Promise<TLSSocket>((resolve, reject) => {
@@ -81,6 +86,7 @@ export class Encryption {
     this.#handshakes.delete(plain)
     inheritClient(secure, plain)
     if (this.#requestsCertificate) this.#verifyClient(secure)
+    this.#verifiedClients.add(secure, identity)
     return secure
   }
 
@@ -92,11 +98,11 @@ export class Encryption {
    * Returns a server without a port. A session resumes only at the server that began it, so none
    * outlives a change of the trusted authorities.
    */
-  async #currentServer(): Promise<Server> {
+  async #currentServer(): Promise<{ server: Server; identity: SecureContextOptions }> {
     nodeTls ??= await import('node:tls')
     const identity = await this.#server.current()
     const known = this.#accepting
-    if (known?.identity === identity && performance.now() < known.untilMs) return known.server
+    if (known?.identity === identity && performance.now() < known.untilMs) return known
     const server = nodeTls.createServer({
       ...identity,
       ...(this.#protocols.length === 0 ? {} : { ALPNProtocols: [...this.#protocols] }),
@@ -110,7 +116,7 @@ export class Encryption {
     server.on('tlsClientError', (error, secure) => handshakeOf(secure)?.reject(error))
     this.#accepting = { identity, server, untilMs: performance.now() + TICKET_KEYS_MS }
     if (known?.identity !== identity) this.onIdentity(identity)
-    return server
+    return { server, identity }
   }
 
   /** Throws unless the settings accept the client's certificate, or its absence. */
@@ -135,7 +141,7 @@ export class Encryption {
     const identity = testMode ? null : await this.#client.current()
     if (this.#connecting === null || this.#connecting.identity !== identity)
       this.#connecting = { identity, context: nodeTls.createSecureContext({ ...identity }) }
-    return nodeTls.connect({
+    const secure = nodeTls.connect({
       ...identity,
       secureContext: this.#connecting.context,
       socket: plain,
@@ -144,5 +150,6 @@ export class Encryption {
       // known by address.
       checkServerIdentity: () => undefined
     })
+    return secure.once('secureConnect', () => this.#verifiedServers.add(secure, identity ?? {}))
   }
 }

@@ -9,25 +9,25 @@ import type { Disk } from '../disk.ts'
 const AUTHORITY_DAYS = 3650
 const MEMBER_DAYS = 825
 const DAY_MS = 86_400_000
-/**
- * Number of authorities trusted at a time: the current one, and the previous one during rotation.
- */
-const AUTHORITIES_MAX = 2
 const SECRET_MODE = 0o600
-const PEM = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----\n?/g
+export const PEM = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----\n?/g
 
 export interface MemberCertificates {
   /** Whether the authority is new; its certificate must reach all members first. */
   readonly isNewAuthority: boolean
+  /** Whether `ca.pem` has lost an authority. */
+  readonly revokes: boolean
+  /** See `authorityIds`. */
+  readonly authorityIds: readonly string[]
   /** Expiry of the members' certificates, ms since 1970. */
   readonly expiresMs: number
 }
 
 /**
  * Writes `<id>.key` and `<id>.pem` for each member, and creates or reads the authority's `ca.key`
- * and `ca.pem`. With `renewsAuthority`, a new authority signs, and `ca.pem` also contains the
- * previous one. Without it, rejects if only one of these files exists, because running members
- * would reject the result.
+ * and `ca.pem`. With `renewsAuthority`, a new authority replaces the previous one, and
+ * `ca-both.pem` has both for the transition. Without it, rejects if only one of the authority's
+ * files exists, because running members would reject the result.
  */
 export async function writeMemberCertificates(
   disk: Disk,
@@ -50,8 +50,10 @@ export async function writeMemberCertificates(
     // Each one needs a name of its own, or the wrong one is tried for a certificate.
     const name = `LedgerMQ members ${new Date().toISOString()}`
     const created = await makeCertificate({ name, days: AUTHORITY_DAYS, isAuthority: true })
-    const trusted = [created.cert, ...before].slice(0, AUTHORITIES_MAX)
-    await disk.writeFileAtomic(certPath, Buffer.from(trusted.join('')))
+    const both = Buffer.from(created.cert + (before[0] ?? ''))
+    if (exists) await disk.writeFileAtomic(join(directory, 'ca-both.pem'), both)
+    // Members may read this very directory, so it passes through the same transition.
+    await disk.writeFileAtomic(certPath, both)
     await disk.writeFileAtomic(keyPath, Buffer.from(created.key), SECRET_MODE)
   }
   const [authority] = (await disk.readFile(certPath)).toString().match(PEM) ?? []
@@ -69,7 +71,16 @@ export async function writeMemberCertificates(
     await disk.writeFileAtomic(join(directory, `${id}.key`), Buffer.from(key), SECRET_MODE)
     await disk.writeFileAtomic(join(directory, `${id}.pem`), Buffer.from(cert))
   }
-  return { isNewAuthority, expiresMs: Date.now() + days * DAY_MS }
+  const revokes = renewsAuthority && exists
+  if (revokes) await disk.writeFileAtomic(certPath, Buffer.from(authority))
+  const expiresMs = Date.now() + days * DAY_MS
+  return { isNewAuthority, revokes, authorityIds: await authorityIds(disk, certPath), expiresMs }
+}
+
+/** Returns the first 8 digits of the SHA-256 fingerprint of each certificate in a PEM file. */
+export async function authorityIds(disk: Disk, path: string): Promise<string[]> {
+  const certificates = await readCertificates(disk, path)
+  return certificates.map(each => each.fingerprint256.replaceAll(':', '').slice(0, 8))
 }
 
 /**

@@ -1,4 +1,5 @@
 // tier: thorough (waits for elections in real time)
+import { cpSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import {
@@ -8,6 +9,7 @@ import {
   writeMemberCertificates
 } from '../../../src/platform/index.ts'
 import type { RaftOptions } from '../../../src/raft/index.ts'
+import { eventually } from '../../broker/helpers.ts'
 import { useQuickKeys } from '../../helpers/quickKeys.ts'
 import { Cluster, type TestNode, until } from './cluster.ts'
 
@@ -67,21 +69,29 @@ t.test('a running group gets TLS, one member after the other, and then rejects o
   await until(() => odd.texts.includes('without our authority'), 'the log')
 })
 
-t.test('certificates and their authority are exchanged while the group runs', async t => {
+t.test('certificates and their authority are replaced, which disconnects the old ones', async t => {
   useQuickKeys(t)
   const cluster = await Cluster.of(t, 3)
   const directory = await certificates(t, 'one')
-  const tls = new Map(IDS.map(id => [id, settings(directory, id)]))
-  await Promise.all(cluster.nodes.map(node => node.start(only(tls.get(node.id)))))
-  const leader = await cluster.leader()
-  leader.propose('before')
+  const leaked = `${directory}-leaked`
+  cpSync(directory, leaked, { recursive: true })
+  const [odd, ...others] = cluster.nodes as [TestNode, TestNode, TestNode]
+  await Promise.all(
+    cluster.nodes.map(node =>
+      node.start(only(settings(node === odd ? leaked : directory, node.id)))
+    )
+  )
+  ;(await cluster.leader()).propose('before')
   await cluster.agreeOn(['before'])
   const renewed = await writeMemberCertificates(disk, directory, IDS, true)
   t.equal(renewed.isNewAuthority, true)
-  const follower = cluster.nodes.find(node => node !== leader)!
-  // Only new connections use the new files.
-  await follower.kill()
-  await follower.start(only(tls.get(follower.id)))
-  ;(await cluster.leader()).propose('after')
-  await cluster.agreeOn(['before', 'after'])
+  cpSync(`${directory}/ca-both.pem`, `${leaked}/ca.pem`)
+  await until(() => others.every(node => node.logged('No TLS connection to n0')), 'the rejection')
+  await odd.kill()
+  await odd.start(only(settings(directory, odd.id)))
+  // The reconnections may end a term, and with it a proposal.
+  await eventually(async () => {
+    ;(await cluster.leader()).propose('after')
+    return cluster.nodes.every(node => node.texts.includes('after'))
+  })
 })
