@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto'
 import type { Credentials } from '../protocol/index.ts'
 
 /** Keys of brokers and name servers that name super users. Their values are secrets. */
@@ -45,4 +46,11 @@ export function initialUsers(values: ConfigValues, problems: string[]): InitialU
 export function innerCredentials(values: ConfigValues): Credentials | null {
   const inner = initialUsers({ ...values, initAuthenticationUser: '' }, [])[0]
   return inner === undefined ? null : { accessKey: inner.username, secretKey: inner.password }
+}
+
+/** Returns the digests by which servers compare the valid passwords of a super user. */
+export function passwordDigests(name: string, ...passwords: (string | undefined)[]): string[] {
+  return passwords.flatMap(password =>
+    password === undefined ? [] : createHash('sha256').update(`${name}\n${password}`).digest('hex')
+  )
 }

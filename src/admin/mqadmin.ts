@@ -155,6 +155,7 @@ export const COMMANDS: readonly Command[] = [
   quotas.listQuota,
   auditTrail,
   auth.renewMemberKey,
+  auth.confirmRevocations,
   secretsStatus,
   lite.switchTimerEngine,
   lite.getBrokerLiteInfo,

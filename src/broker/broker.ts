@@ -103,6 +103,7 @@ export class Broker implements AdminContext {
     this.audit = new BrokerAudit(this, parts.auditFiles)
     this.access = parts.access
     this.auth = new AuthService(this)
+    this.accountChanges = new AccountChanges(this.access ?? this.auth, parts)
     this.gate = brokerGate(this)
     const memory = new StateMemory(platform, () => store.raft.status().peers)
     memory.track(() => store.otherStateBytes)
@@ -159,7 +160,6 @@ export class Broker implements AdminContext {
     })
     this.largeResponses = new LargeResponses(platform.clock)
     this.otherGroups = new OtherGroups(this)
-    this.accountChanges = new AccountChanges(this.access ?? this.auth, platform.random)
     this.member = new Member(this, store, this.sites, this.#bufferedOffsets)
     if (parts.openMigration !== undefined) this.member.migrateWith(parts.openMigration)
     this.#features = createFeatures(this, this.member, clients.feature, parts.fail)
@@ -212,9 +212,7 @@ export class Broker implements AdminContext {
     return this.#features.metrics()
   }
 
-  /**
-   * Joins the group and starts to serve. Resolves when the node runs; the election may take longer.
-   */
+  /** Joins the group and serves. Resolves when the node runs; the election may take longer. */
   async start(): Promise<void> {
     await this.member.join()
     for (const feature of this.#features.all) feature.start?.()

@@ -53,7 +53,7 @@ import { RecurringJobs } from './schedule/cron/index.ts'
 import { delayedMessages } from './schedule/delay/index.ts'
 import { TimerService, timedMessages } from './schedule/timer/index.ts'
 import type { BrokerAudit } from './security/audit/index.ts'
-import { KeyActivation, secretRenewals } from './security/rotation/index.ts'
+import { KeyActivation, secretRenewals, secretsStatus } from './security/rotation/index.ts'
 
 /** The features of one broker, and the parts of them that its shared services need. */
 export interface Features {
@@ -122,6 +122,7 @@ export function createFeatures(
     broker.audit.feature,
     new KeyActivation(broker, fail),
     secretRenewals(broker),
+    secretsStatus(broker),
     // cluster
     routeUpdates(broker),
     metadataExchange(broker),

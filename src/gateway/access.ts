@@ -53,6 +53,7 @@ export class AccessCheck {
   readonly #pendingReviews = new Set<AccessWatcher>()
   #pollTimer: Timer | null = null
   #changes = 0
+  #isReviewing: boolean = false
   readonly #reviews: PeriodicTask
   #isClosed: boolean = false
 
@@ -63,7 +64,12 @@ export class AccessCheck {
     demands: Readonly<Record<string, string>> = {}
   ) {
     const { clock } = backend.platform
-    this.#brokers = new Authorizers(backend, hasAccount, users => this.#invalidate(users))
+    this.#brokers = new Authorizers(
+      backend,
+      hasAccount,
+      users => this.#invalidate(users),
+      () => this.#pendingReviews.size === 0 && !this.#isReviewing
+    )
     this.#clock = clock
     this.#demands = demands
     this.#reviews = new PeriodicTask(clock, () => this.#review())
@@ -161,6 +167,7 @@ export class AccessCheck {
 
   async #review(): Promise<void> {
     let hasFailed = false
+    this.#isReviewing = true
     while (this.#pendingReviews.size > 0 && !hasFailed && !this.#isClosed) {
       const some: AccessWatcher[] = []
       for (const watcher of this.#pendingReviews) if (some.push(watcher) === REVIEWS_MAX) break
@@ -174,6 +181,7 @@ export class AccessCheck {
         })
       )
     }
+    this.#isReviewing = false
   }
 }
 

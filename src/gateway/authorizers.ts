@@ -44,23 +44,30 @@ export class Authorizers {
   readonly #requester: Requester
   readonly #hasAccount: boolean
   readonly #onChange: (users: readonly string[] | null) => void
+  readonly #hasReviewed: () => boolean
   readonly #groups = new Map<string, Group>()
   readonly #listing: TtlCache<void>
   /** By address and epoch, for RocketMQ and 0.4.0, whose responses lack it. */
   readonly #strictness: TtlCache<number>
   #strictest: number = Strictness.OPEN
+  #sequence = 0
   #isListed: boolean = false
 
-  /** `onChange` gets the users whose decisions are outdated, or null for all. */
+  /**
+   * `onChange` gets the users whose decisions are outdated, or null for all. `hasReviewed` returns
+   * whether their clients have been checked again, which confirms a revocation.
+   */
   constructor(
     backend: Backend,
     hasAccount: boolean,
-    onChange: (users: readonly string[] | null) => void
+    onChange: (users: readonly string[] | null) => void,
+    hasReviewed: () => boolean
   ) {
     const { clock } = backend.platform
     this.#requester = backend.actingFor(ITSELF)
     this.#hasAccount = hasAccount
     this.#onChange = onChange
+    this.#hasReviewed = hasReviewed
     this.#listing = new TtlCache(clock, GROUPS_TTL_MS, () => this.#list())
     this.#strictness = new TtlCache(clock, SETTINGS_TTL_MS, key =>
       strictnessAt(this.#requester, key.split(' ')[0]!)
@@ -190,9 +197,14 @@ export class Authorizers {
   }
 
   async #askMember(group: Group, address: string, body: Buffer | null): Promise<Verdict> {
-    const since = group.known?.count ?? 0
+    const fields = {
+      since: group.known?.count ?? 0,
+      epoch: this.#hasReviewed() ? group.known?.epoch : undefined,
+      poller: this.#requester.clientId,
+      sequence: ++this.#sequence
+    }
     const response = await this.#requester.caller
-      .request(address, RequestCode.CHECK_ACCESS, { since }, { body })
+      .request(address, RequestCode.CHECK_ACCESS, fields, { body })
       .catch(async (error: unknown) => {
         // RocketMQ decides nothing, but its topics need the same protection.
         if (isRejection(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED))

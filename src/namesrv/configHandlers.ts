@@ -1,3 +1,4 @@
+import { passwordDigests } from '../access/index.ts'
 import { LogOnce } from '../platform/index.ts'
 import { ConfigError, ResponseCode, response, responseTo } from '../protocol/index.ts'
 import type { NameServerContext, NameServerHandlers } from './context.ts'
@@ -33,6 +34,13 @@ export function configHandlers(context: NameServerContext): NameServerHandlers {
       await context.saveConfig()
       log.info('Configuration changed', { keys: [...entries.keys()].slice(0, 20).join(',') })
       return response(ResponseCode.SUCCESS, remarks.length === 0 ? null : remarks.join('\n'))
+    },
+
+    GET_PASSWORD_DIGESTS(request) {
+      const { username } = request.header
+      const user = config.users.findLast(each => each.username === username)
+      const digests = passwordDigests(username, user?.password, user?.previousPassword)
+      return responseTo(request, { digests: digests.join() })
     },
 
     GET_NAMESRV_CONFIG: request => responseTo(request, {}, new Map(config.shownEntries()))

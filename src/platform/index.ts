@@ -88,6 +88,11 @@ export { Rate } from './time/rate.ts'
 export { Stalls } from './time/stalls.ts'
 export { TooMuchWorkError, withCpuLimit } from './time/within.ts'
 export { checkTls } from './tls/encryption.ts'
-export { authorityIds, expiryOf, readCertificates, writeMemberCertificates } from './tls/memberCertificates.ts'
+export {
+  authorityIds,
+  expiryOf,
+  readCertificates,
+  writeMemberCertificates
+} from './tls/memberCertificates.ts'
 export * from './tls/tls.ts'
 export { isTlsError } from './tls/tlsError.ts'

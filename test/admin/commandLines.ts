@@ -62,7 +62,7 @@ export async function commandLines(t: Test) {
     createAcl -c C -s User:shop -r Topic:T -a Pub -d Allow; updateAcl -c C -s User:shop -r Topic:T -a Sub -d Allow
     getAcl -c C -s User:shop; listAcl -c C; copyAcl -f ADDR -t ADDR; copyUser -f ADDR -t ADDR
     updateQuota -c C -u shop -t 3; listQuota -c C; deleteQuota -c C -u shop; deleteAcl -c C -s User:shop
-    deleteUser -c C -u shop; renewMemberKey -c C; secretsStatus -c C; auditTrail -c C -l 5
+    deleteUser -c C -u shop; renewMemberKey -c C; confirmRevocations -c C; secretsStatus -c C; auditTrail -c C -l 5
     updateTopic -c C -t Lite -a +message.type=LITE; updateSubGroup -c C -g L --attributes +lite.bind.topic=Lite
     getBrokerLiteInfo -c C -d; getParentTopicInfo -p Lite; getLiteTopicInfo -p Lite -l a -s
     getLiteClientInfo -p Lite -g L -c none -s; getLiteGroupInfo -p Lite -g L; getLiteGroupInfo -p Lite -g L -l a

@@ -34,7 +34,12 @@ function clusterOf(kinds: Record<string, Kind>) {
     caller: { request, query, call: async () => ({ code: ResponseCode.QUERY_NOT_FOUND }) }
   }
   let changes = 0
-  const authorizers = new Authorizers(backend as unknown as Backend, true, () => changes++)
+  const authorizers = new Authorizers(
+    backend as unknown as Backend,
+    true,
+    () => changes++,
+    () => true
+  )
   return {
     kinds,
     /** Resolves to the group that denies, or null. */

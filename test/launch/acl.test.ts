@@ -132,17 +132,23 @@ t.test('a cluster with access control', { timeout: 480_000 }, async t => {
   })
 
   await t.test('changes accounts at all members, also at one that was away', async t => {
-    await group.kill('n2')
-    const made = await group.mqadmin(
-      ...'updateAclConfig -c RaftCluster -a newcomer -s newcomer -t Disks=PUB|SUB -m false'.split(
-        ' '
+    const update = (permission: string) =>
+      group.mqadmin(
+        ...`updateAclConfig -c RaftCluster -a newcomer -s newcomer -t Disks=${permission}`.split(
+          ' '
+        )
       )
-    )
+    await group.whole()
+    const made = await update('PUB|SUB -m true')
     t.match(made, {
       status: 0,
       text: /create or update plain access config to 127.0.0.1:\d+ success/
     })
     t.match(made.text, /accessKey='newcomer', .*topicPerms=\[Disks=PUB\|SUB\]/)
+    await group.kill('n2')
+    await group.leader()
+    const text = `not confirmed by ${group.address('n2')}`
+    t.match(await update('PUB -m false'), { status: 1, text })
     await group.boot('n2')
     await group.whole()
     await group.kill(await group.leader())
@@ -159,7 +165,7 @@ t.test('a cluster with access control', { timeout: 480_000 }, async t => {
       /Need admin permission for request code=51/
     )
     const versions = await group.mqadmin('clusterAclConfigVersion', '-c', 'RaftCluster')
-    t.match(versions.text, /RaftCluster +RaftNode00 +\S+ +\/.*\/conf\/plain_acl.yml +1 +20\d\d-/)
+    t.match(versions.text, /RaftCluster +RaftNode00 +\S+ +\/.*\/conf\/plain_acl.yml +2 +20\d\d-/)
 
     // RocketMQ's tools ask each broker, as there each has accounts of its own.
     for (const id of living) await group.admin.access.deleteAccount(group.address(id), 'newcomer')
@@ -169,7 +175,7 @@ t.test('a cluster with access control', { timeout: 480_000 }, async t => {
     )
     for (const id of living)
       await group.until(`the file of ${id}`, async () =>
-        /counter: 2/.test(readFileSync(group.accessFile(id), 'utf8'))
+        /counter: 3/.test(readFileSync(group.accessFile(id), 'utf8'))
       )
     t.match(
       await group.mqadmin('deleteAccessConfig', '-b', group.address(leader), '-a', 'nobody'),
@@ -180,8 +186,8 @@ t.test('a cluster with access control', { timeout: 480_000 }, async t => {
     )
     const white = ['updateGlobalWhiteAddr', '-c', 'RaftCluster', '-g', '127.0.0.*']
     t.match(await group.mqadmin(...white), {
-      status: 0,
-      text: /update global white remote addresses to/
+      status: 1,
+      text: /(update global white remote addresses to .*\n){2}.*not confirmed by/
     })
     t.ok(await admin.brokers.config(group.address(leader)))
   })

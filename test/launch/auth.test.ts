@@ -20,9 +20,9 @@ t.test('a cluster with users and policies', { timeout: 480_000 }, async t => {
     ],
     { file: () => '', credentials: FIRST }
   )
-  const run = async (line: string, printed: RegExp): Promise<void> => {
+  const run = async (line: string, printed: RegExp, expected = 0): Promise<void> => {
     const { status, text } = await group.mqadmin(...line.split(' '))
-    t.equal(status, 0, `${line}: ${text}`)
+    t.equal(status, expected, `${line}: ${text}`)
     t.match(text, printed)
   }
   await run('createUser -c RaftCluster -u app -p app-key', /(create user to \S+ success.\n){3}/)
@@ -65,11 +65,15 @@ t.test('a cluster with users and policies', { timeout: 480_000 }, async t => {
   await producer.send({ topic: TOPIC, body: 'two' }, { retryWithinMs: 30_000 })
   await group.until('the second message', async () => got.includes('two'))
 
-  await run('deleteAcl -c RaftCluster -s User:app -r Topic:Disks', /delete acl to/)
+  await run(
+    'deleteAcl -c RaftCluster -s User:app -r Topic:Disks',
+    /(delete acl to .*\n){2}.*not confirmed by/,
+    1
+  )
   await t.rejects(
     producer.send({ topic: TOPIC, body: 'three' }),
     /User:app has no permission to access Topic:Disks from 127.0.0.1, no matched policies/
   )
-  await run('deleteUser -c RaftCluster -u app', /delete user to/)
+  await run('deleteUser -c RaftCluster -u app', /(delete user to .*\n){2}.*not confirmed by/, 1)
   await t.rejects(producer.send({ topic: TOPIC, body: 'three' }), /check signature failed/)
 })

@@ -52,6 +52,16 @@ const tiers = (): Suite[] => [
     ]
   },
   {
+    name: 'secrets',
+    readsTypes: true,
+    checks: 'changes each secret of secrets.md under load, and then tries the old one',
+    after: 'src/broker/security, src/platform/tls, src/admin/access',
+    command: 'env TEST_DRILL=1 scripts/test.sh --all test/broker/security/secrets.test.ts',
+    results: 'folder',
+    cores: 1,
+    steps: [night(2)]
+  },
+  {
     name: 'checklist',
     readsTypes: true,
     checks: "the gateways' tests with the settings of the security checklist",

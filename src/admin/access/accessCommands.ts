@@ -44,7 +44,9 @@ export const updateAclConfig = command({
     const secretKey = (await readSecret(context.io, options.secretKey))!
     const change = { ...account, secretKey, keepOldSeconds: options.keepOldSeconds ?? undefined }
     const put = (address: string) => context.admin.access.putAccount(address, change)
-    for await (const broker of applyToEachGroup(context, options, put)) yield { ...broker, account }
+    const revocation = () => ({ username: accessKey, password: secretKey })
+    for await (const broker of applyToEachGroup(context, options, put, revocation))
+      yield { ...broker, account }
   },
   text: successText('create or update plain access config to'),
   foot: (_, first) => `${accountText(first!.account)}\n`
@@ -67,8 +69,11 @@ export const deleteAclConfig = command({
   description: 'Delete an access control account',
   options: { ...TARGET, accessKey: required('a', 'name of the account') },
   run: (context, options) =>
-    applyToEachGroup(context, options, address =>
-      context.admin.access.deleteAccount(address, options.accessKey)
+    applyToEachGroup(
+      context,
+      options,
+      address => context.admin.access.deleteAccount(address, options.accessKey),
+      () => ({ username: options.accessKey })
     ),
   text: successText('delete plain access config account from'),
   foot: ({ accessKey }) => `account's accesskey is:${accessKey}\n`

@@ -13,6 +13,7 @@ import {
 } from '../cli/options.ts'
 import { atEach } from '../cli/reach.ts'
 import { listText, table } from '../text/format.ts'
+import { confirm } from './confirmation.ts'
 import { applyToEachGroup, successText } from './groupChange.ts'
 
 /** Commands for the users and policies of RocketMQ 5.3. */
@@ -50,7 +51,12 @@ export const createUser = command({
     const password = await passwordOf(context, options)
     if (password === null) throw new UsageError('specify -p or -f')
     const user = { username: options.username, password, userType: options.userType ?? undefined }
-    yield* applyToEachGroup(context, options, at => context.admin.auth.createUser(at, user))
+    yield* applyToEachGroup(
+      context,
+      options,
+      at => context.admin.auth.createUser(at, user),
+      () => null
+    )
   },
   text: successText('create user to')
 })
@@ -78,8 +84,11 @@ export const updateUser = command({
     if ((password ?? userType ?? userStatus ?? keepOldSeconds) === undefined)
       throw new UsageError('specify -p, -f, -t, -s or -k')
     const user = { username: options.username, password, userType, userStatus }
-    yield* applyToEachGroup(context, options, at =>
-      context.admin.auth.updateUser(at, user, { keepOldSeconds })
+    yield* applyToEachGroup(
+      context,
+      options,
+      at => context.admin.auth.updateUser(at, user, { keepOldSeconds }),
+      () => user
     )
   },
   text: successText('update user to')
@@ -91,12 +100,17 @@ export const deleteUser = command({
   options: { ...TARGET, ...USERNAME },
   async *run(context, { username, ...target }) {
     let isFound = false
-    yield* applyToEachGroup(context, target, async address => {
-      // An earlier run may have reached only some of the groups, and this one all of them.
-      if (!isFound && (await context.admin.auth.user(address, username)) === null) return false
-      isFound = true
-      return await context.admin.auth.deleteUser(address, username)
-    })
+    yield* applyToEachGroup(
+      context,
+      target,
+      async address => {
+        // An earlier run may have reached only some of the groups, and this one all of them.
+        if (!isFound && (await context.admin.auth.user(address, username)) === null) return false
+        isFound = true
+        return await context.admin.auth.deleteUser(address, username)
+      },
+      () => ({ username })
+    )
     if (!isFound) throw new CommandError(`there is no user ${username}`)
   },
   text: successText('delete user to')
@@ -107,8 +121,25 @@ export const renewMemberKey = command({
   description: 'Replace the key with which members authenticate forwarded requests',
   options: TARGET,
   run: (context, target) =>
-    applyToEachGroup(context, target, at => context.admin.auth.renewMemberKey(at)),
+    applyToEachGroup(
+      context,
+      target,
+      at => context.admin.auth.renewMemberKey(at),
+      () => ({ endsMemberKey: true, sources: [] })
+    ),
   text: successText('renew member key to')
+})
+
+export const confirmRevocations = command({
+  name: 'confirmRevocations',
+  description: 'Check that all servers have applied the changes of users and policies',
+  options: { ...TARGET, username: value('u', 'also ask the name servers about this account') },
+  run(context, { username, ...target }) {
+    const sources: string[] = []
+    const revocation = () => ({ sources, username: username ?? undefined })
+    return applyToEachGroup(context, target, async at => sources.push(at), revocation)
+  },
+  text: successText('confirm revocations at')
 })
 
 /** Yields each leader's response and address. Reports missing groups even if the caller stops. */
@@ -171,7 +202,8 @@ export const copyUser = command({
     toBroker: required('t', 'broker to copy to, host:port'),
     usernames: value('u', 'only these, separated by commas', nameList, [])
   },
-  async *run({ admin }, { fromBroker: from, toBroker: to, usernames }) {
+  async *run(context, { fromBroker: from, toBroker: to, usernames }) {
+    const { admin } = context
     for (const user of await admin.auth.users(from)) {
       const { username } = user
       if (usernames.length > 0 && !usernames.includes(username)) continue
@@ -179,6 +211,7 @@ export const copyUser = command({
       else await admin.auth.updateUser(to, user)
       yield { username, from, to }
     }
+    await confirm(context, new Map([[to, [to]]]), {})
   },
   text: ({ username, from, to }) => `copy user of ${username} from ${from} to ${to} success.\n`
 })
@@ -192,21 +225,33 @@ const POLICY_OPTIONS = {
   sourceIp: value('i', 'only from these addresses, such as 10.0.0.0/8', nameList, [])
 }
 
-/** Returns the policy that the options describe. */
-function policyOf(options: Values<typeof POLICY_OPTIONS>): AuthAcl {
-  const { resources, actions, sourceIp: sourceIps, decision } = options
+/** Stores the policy. It revokes nothing if it allows resources that had no entry. */
+function putPolicy(
+  context: CommandContext,
+  options: Values<typeof POLICY_OPTIONS>,
+  method: 'createAcl' | 'updateAcl'
+): AsyncGenerator<{ brokerAddr: string }> {
+  const { subject, resources, actions, sourceIp: sourceIps, decision } = options
   const entries = resources.map(resource => ({ resource, actions, sourceIps, decision }))
-  return { policies: [{ entries }] }
+  const names = resources.map(resource => resource.toLowerCase())
+  let revokes = decision.toLowerCase() !== 'allow'
+  const put = async (address: string): Promise<void> => {
+    // An operator may lack the permission to read it.
+    revokes ||= await context.admin.auth.acl(address, subject).then(
+      old =>
+        old !== null && entriesOf(old).some(each => names.includes(each.resource.toLowerCase())),
+      () => true
+    )
+    await context.admin.auth[method](address, subject, { policies: [{ entries }] })
+  }
+  return applyToEachGroup(context, options, put, () => (revokes ? {} : null))
 }
 
 export const createAcl = command({
   name: 'createAcl',
   description: 'Create an access policy for a user',
   options: POLICY_OPTIONS,
-  run: (context, options) =>
-    applyToEachGroup(context, options, at =>
-      context.admin.auth.createAcl(at, options.subject, policyOf(options))
-    ),
+  run: (context, options) => putPolicy(context, options, 'createAcl'),
   text: successText('create acl to')
 })
 
@@ -214,10 +259,7 @@ export const updateAcl = command({
   name: 'updateAcl',
   description: 'Change an access policy of a user',
   options: POLICY_OPTIONS,
-  run: (context, options) =>
-    applyToEachGroup(context, options, at =>
-      context.admin.auth.updateAcl(at, options.subject, policyOf(options))
-    ),
+  run: (context, options) => putPolicy(context, options, 'updateAcl'),
   text: successText('update acl to')
 })
 
@@ -286,13 +328,15 @@ export const copyAcl = command({
     toBroker: required('t', 'broker to copy to, host:port'),
     subjects: value('s', 'only of these subjects, separated by commas', nameList, [])
   },
-  async *run({ admin }, { fromBroker: from, toBroker: to, subjects }) {
+  async *run(context, { fromBroker: from, toBroker: to, subjects }) {
+    const { admin } = context
     for (const acl of await admin.auth.acls(from)) {
       const { subject = '' } = acl
       if (subjects.length > 0 && !subjects.includes(subject)) continue
       await admin.auth.updateAcl(to, subject, acl)
       yield { subject, from, to }
     }
+    await confirm(context, new Map([[to, [to]]]), {})
   },
   text: ({ subject, from, to }) => `copy acl of ${subject} from ${from} to ${to} success.\n`
 })

@@ -1,38 +1,44 @@
 import { anyAddress, ClientError } from '../../client/index.ts'
 import type { CommandContext } from '../cli/command.ts'
 import type { Target } from '../cli/options.ts'
-import { atEach } from '../cli/reach.ts'
+import { fromEach } from '../cli/reach.ts'
+import { confirm, type Revocation } from './confirmation.ts'
 
 /**
  * Applies a change on one broker of each group, from where it replicates to all members. Repeating
  * it on the others would fail after a user changed their own secret key. Yields the affected
- * brokers: none of a group for which `change` resolves to false.
+ * brokers: none of a group for which `change` resolves to false. If `revocation` returns one after
+ * the change, yields only those that confirm it, and the command fails for the others.
  */
 export async function* applyToEachGroup(
   context: CommandContext,
   { brokerAddr, clusterName }: Target,
-  change: (address: string) => Promise<unknown>
+  change: (address: string) => Promise<unknown>,
+  revocation: () => Revocation | null = () => ({})
 ): AsyncGenerator<{ brokerAddr: string }> {
-  if (brokerAddr !== null) {
-    if ((await change(brokerAddr)) !== false) yield { brokerAddr }
-    return
-  }
-  const groups = new Map((await context.groups(clusterName)).map(each => [anyAddress(each)!, each]))
-  let first: string | undefined
-  yield* atEach(context, groups.keys(), async function* (address) {
+  const groups = new Map<string, string[]>()
+  if (brokerAddr !== null) groups.set(brokerAddr, [brokerAddr])
+  else
+    for (const group of await context.groups(clusterName))
+      groups.set(anyAddress(group)!, [...group.addresses.values()])
+  const changed: string[] = []
+  const reached = await fromEach(context, groups.keys(), async address => {
     try {
-      if ((await change(address)) === false) return
-      first ??= address
+      if ((await change(address)) !== false) changed.push(address)
     } catch (error) {
       // A change of the operator's own account reaches the other groups before this request.
-      if (first === undefined || !isRejected(error)) throw error
-      if (!(await context.admin.brokers.runtimeInfo(first).then(() => false, isRejected)))
+      if (changed.length === 0 || !isRejected(error)) throw error
+      if (!(await context.admin.brokers.runtimeInfo(changed[0]!).then(() => false, isRejected)))
         throw error
-      context.note('%s rejects your account too, now that it is changed%n', address)
-      return
+      changed.push(address)
     }
-    for (const brokerAddr of groups.get(address)!.addresses.values()) yield { brokerAddr }
+    return [address, groups.get(address)!] as const
   })
+  const revoked = revocation()
+  const sources = brokerAddr === null ? [] : [brokerAddr]
+  const confirmed = revoked && (await confirm(context, new Map(reached), { sources, ...revoked }))
+  for (const address of changed.flatMap(each => groups.get(each)!))
+    if (confirmed?.has(address) ?? true) yield { brokerAddr: address }
 }
 
 function isRejected(error: unknown): boolean {

@@ -155,12 +155,13 @@ export class AuthAdmin {
   }
 
   /**
-   * Returns which keys encrypt a member's secrets. LedgerMQ only.
+   * Returns which keys encrypt a member's secrets, and which replaced ones it accepts. With a
+   * `username`, the member also asks its name servers about that account. LedgerMQ only.
    * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
-  async secretsStatus(broker: string): Promise<Responses.SecretsStatus> {
-    return await this.#instance.caller.query(broker, RequestCode.GET_SECRETS_STATUS)
+  async secretsStatus(broker: string, username?: string): Promise<Responses.SecretsStatus> {
+    return await this.#instance.caller.query(broker, RequestCode.GET_SECRETS_STATUS, { username })
   }
 
   async #change<C extends RequestCode, F extends FieldsOf<C>>(

@@ -290,7 +290,7 @@ async function secured(fixture: Fixture): Promise<void> {
   )
   await fixture.step('new passwords', null, async () => {
     for (const user of ['inner', 'admin']) {
-      const change = `mqadmin updateUser -c DefaultCluster -u ${user} -p new-of-${user}`
+      const change = `mqadmin updateUser -c DefaultCluster -u ${user} -p new-of-${user} -k 3600`
       await fixture.kubelets.exec(at, 'ledgermq-0', ...change.split(' '))
     }
     const passwords = { 'inner-password': 'new-of-inner', 'admin-password': 'new-of-admin' }

@@ -175,7 +175,9 @@ export const checkAccess: Handlers<SecurityContext> = {
     if (header.demands !== undefined) broker.gate.expectEnforcement()
     const query = body !== null && body.length > 0 ? AccessQuery.decode(body) : null
     const respond = (rejection: RemotingCommand | null): RemotingCommand => {
-      const { since = 0 } = header
+      const { since = 0, poller: name, sequence = 0, epoch } = header
+      if (name !== undefined)
+        broker.accountChanges.recordPoll(connection, { name, sequence, epoch, since })
       const updates = broker.accountChanges.changesSince(since, broker.quotas.version)
       const usage = broker.quotas.of(query?.accessKey ?? '')
       const fields =

@@ -1,9 +1,16 @@
-import type { Timer } from '../../../platform/index.ts'
+import type { AccessGate } from '../../../access/index.ts'
+import type { Logger, Platform, Timer } from '../../../platform/index.ts'
 import { type RemotingCommand, ResponseCode, response } from '../../../protocol/index.ts'
-import type { CoreContext } from '../context.ts'
-import type { Feature } from '../feature.ts'
+import type { Store } from '../../../store/index.ts'
+import type { LiveConfig } from '../../config/index.ts'
 
-type Needs = Pick<CoreContext, 'platform' | 'logger' | 'config' | 'store' | 'gate'>
+interface Needs {
+  readonly platform: Platform
+  readonly logger: Logger
+  readonly config: LiveConfig
+  readonly store: Store
+  readonly gate: AccessGate
+}
 
 /** Intervals of the checks, while the lease is valid and while clients wait for it, ms. */
 const CHECK_MS = 500
@@ -16,7 +23,7 @@ const FIRST_WAIT_MS = 5_000
  * by leading, or by applying what its leader has committed. It starts without one, because it may
  * have missed a revocation while it was down. Other groups play no part.
  */
-export class AccountsLease implements Feature {
+export class AccountsLease {
   isExpired: boolean = false
   /** Resolves with the first lease, or after FIRST_WAIT_MS; null from then on. */
   starting: Promise<void> | null = null

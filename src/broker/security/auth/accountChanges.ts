@@ -1,15 +1,29 @@
 import type { Account, Accounts } from '../../../access/index.ts'
 import type { Random } from '../../../platform/index.ts'
-import type { AccessUpdates } from '../../../protocol/index.ts'
+import type { AccessUpdates, SecretsStatus } from '../../../protocol/index.ts'
+import type { Connection } from '../../../remoting/index.ts'
+import type { CoreContext } from '../../core/context.ts'
+import { UsedPermissions } from './usedAccess.ts'
 
 /** Maximum number of retained changes. A proxy that missed more rechecks all its clients. */
 const CHANGES_MAX = 1_000
 
+/** The last poll of a proxy or gateway, which has applied `since` changes of the `epoch`. */
+interface Poll {
+  readonly name: string
+  readonly sequence: number
+  readonly epoch: string | undefined
+  readonly since: number
+}
+
 /** Reports to proxies and gateways which of the users that they queried have changed since. */
 export class AccountChanges {
+  /** Applies the changes to this broker's own clients. */
+  readonly used: UsedPermissions
   readonly #accounts: Accounts
   readonly #random: Random
   readonly #queried = new Map<string, Account>()
+  readonly #polls = new Map<Connection, Poll>()
   /** Names in the order of their changes. */
   #changed: string[] = []
   /** Identifies the list of changes; empty until the first query. */
@@ -19,9 +33,14 @@ export class AccountChanges {
   /** Whether a client was admitted by its address, which no account shows. */
   #hasTrusted: boolean = false
 
-  constructor(accounts: Accounts, random: Random) {
+  constructor(
+    accounts: Accounts,
+    { platform, logger, server }: Pick<CoreContext, 'platform' | 'logger' | 'server'>
+  ) {
     this.#accounts = accounts
-    this.#random = random
+    this.#random = platform.random
+    this.used = new UsedPermissions(platform.clock, logger, accounts, server)
+    server.onClose(connection => void this.#polls.delete(connection))
     accounts.onChange(() => {
       this.#mayHaveChanged = true
     })
@@ -43,6 +62,20 @@ export class AccountChanges {
     if (this.#mayHaveChanged) this.#compare()
     this.#epoch ||= this.#random.bytes(8).toString('hex')
     return { epoch: this.#epoch, count: this.#changed.length, users: this.#changed.slice(since) }
+  }
+
+  recordPoll(connection: Connection, poll: Poll): void {
+    if (!connection.closed) this.#polls.set(connection, poll)
+  }
+
+  /** Returns the connected proxies and gateways, and whether each has applied all changes. */
+  pollers(): SecretsStatus['pollers'] {
+    if (this.#mayHaveChanged) this.#compare()
+    return Array.from(this.#polls.values(), ({ name, sequence, epoch, since }) => ({
+      name,
+      sequence,
+      isCurrent: epoch === this.#epoch && since === this.#changed.length
+    }))
   }
 
   #compare(): void {

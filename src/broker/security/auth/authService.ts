@@ -150,6 +150,11 @@ export class AuthService implements Accounts {
     return text === undefined ? undefined : parseUser(UserInfo.decode(text))
   }
 
+  /** Returns whether a configuration file may name this user, even if it is deleted. */
+  wasInitialUser(username: string): boolean {
+    return INITIALIZED.has(this.#broker.store.tables, username)
+  }
+
   #oldPassword(username: string): OldPassword | undefined {
     const text = this.#broker.secrets.get(OLD_PASSWORDS, username)
     return text === undefined ? undefined : (JSON.parse(text) as OldPassword)
@@ -271,7 +276,7 @@ export class AuthService implements Accounts {
   async ensureInitialUsers(created: (username: string) => void): Promise<void> {
     const { term, clusterMetadata } = this.#broker
     for (const { username, password } of this.#broker.config.settings.initialUsers) {
-      if (INITIALIZED.has(this.#broker.store.tables, username)) continue
+      if (this.wasInitialUser(username)) continue
       const value = userValue(parseUser({ username, password, userType: 'Super' }))
       if (await clusterMetadata.initialize(term, USER, username, value)) created(username)
       await term.execute(INITIALIZED.put(username, true), CLUSTER)

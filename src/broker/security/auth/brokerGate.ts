@@ -8,13 +8,12 @@ import {
   rejectionTexts5
 } from '../../../access/index.ts'
 import type { Logger, Platform } from '../../../platform/index.ts'
-import type { RemotingServer } from '../../../remoting/index.ts'
 import type { Store } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
 import { ownerOfGroupName } from '../../metadata/topics/index.ts'
 import type { AccessControl } from '../acl/index.ts'
+import type { AccountChanges } from './accountChanges.ts'
 import type { AuthService } from './authService.ts'
-import { UsedPermissions } from './usedAccess.ts'
 
 /**
  * Creates a broker's access control: with the 4.x accounts if there are any, otherwise with the 5.3
@@ -24,16 +23,16 @@ export function brokerGate(broker: {
   readonly config: LiveConfig
   readonly logger: Logger
   readonly platform: Platform
-  readonly server: RemotingServer
+  readonly accountChanges: AccountChanges
   readonly store: Store
   readonly auth: AuthService
   readonly audit: AuditTrail
   readonly access: AccessControl | null
 }): AccessGate {
   const { logger, access } = broker
+  const { used } = broker.accountChanges
   const { settings, values } = broker.config
   const accounts = access ?? broker.auth
-  const used = new UsedPermissions(broker.platform.clock, logger, accounts, broker.server)
   broker.store.onApplied(({ tables }) => {
     for (const topic of tables.deletedTopics) Account.evict('Topic', topic)
     for (const group of tables.deletedGroups) Account.evict('Group', group)

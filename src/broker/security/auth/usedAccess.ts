@@ -25,6 +25,7 @@ export class UsedPermissions {
   /** Accounts of 4.x whose white lists admitted a connection; null for the global list. */
   readonly #trusted = new Map<Connection, Set<string | null>>()
   #timer: Timer | null = null
+  #closing = 0
 
   constructor(clock: Clock, logger: Logger, accounts: Accounts, server: RemotingServer) {
     this.#clock = clock
@@ -53,6 +54,12 @@ export class UsedPermissions {
     const users = this.#trusted.get(origin as Connection)
     if (users !== undefined) users.add(user)
     else if (isOpen(origin)) this.#trusted.set(origin, new Set([user]))
+  }
+
+  /** Returns the number of connections that have lost a permission, and may still be open. */
+  countClosing(): number {
+    if (this.#timer !== null) this.#recheck()
+    return this.#closing
   }
 
   #scheduleRecheck(): void {
@@ -89,7 +96,11 @@ export class UsedPermissions {
   #closeSoon(connection: Connection, reason: string): void {
     this.#used.delete(connection)
     this.#trusted.delete(connection)
-    this.#clock.after(CLOSE_DELAY_MS, () => connection.close(reason))
+    this.#closing++
+    this.#clock.after(CLOSE_DELAY_MS, () => {
+      this.#closing--
+      connection.close(reason)
+    })
   }
 
   #lost(connection: Connection, used: Set<Decision>): Decision | null {

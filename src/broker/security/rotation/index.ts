@@ -1,2 +1,3 @@
 export { KeyActivation } from './keyActivation.ts'
 export { renewMemberKey, secretRenewals } from './renewals.ts'
+export { secretsStatus } from './status.ts'

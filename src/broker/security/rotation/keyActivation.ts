@@ -1,7 +1,6 @@
 import { LogOnce, PeriodicTask, reasonOf } from '../../../platform/index.ts'
-import { RequestCode, requestOf, responseTo, SecretsStatus } from '../../../protocol/index.ts'
+import { RequestCode, requestOf, SecretsStatus } from '../../../protocol/index.ts'
 import type { Feature } from '../../core/feature.ts'
-import type { Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { readKeyFile } from '../../core/secrets/index.ts'
 import type { SecurityContext } from '../context.ts'
@@ -30,23 +29,6 @@ export class KeyActivation implements Feature {
     this.#fail = fail
     this.#path = broker.config.values.secretsKeyPath
     this.#task = new PeriodicTask(broker.platform.clock, () => this.#check())
-  }
-
-  handlers(): Handlers {
-    const { secrets } = this.#broker
-    return {
-      GET_SECRETS_STATUS(request) {
-        const { keyIds, activeKeyId } = secrets
-        const usersWithOldPassword = [...secrets.stored('authOldPasswords').keys()].sort()
-        const status = {
-          keyIds,
-          activeKeyId,
-          outdated: secrets.outdated().length,
-          usersWithOldPassword
-        }
-        return responseTo(request, {}, status)
-      }
-    }
   }
 
   start(): void {

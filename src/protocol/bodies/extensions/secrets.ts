@@ -1,6 +1,14 @@
 /** Requests that change secrets (docs/operating/secrets.md). */
 import { type Bean, type BeanOf, bean } from '../../json/bean.ts'
-import { integer, list, text } from '../../json/schema.ts'
+import { boolean, integer, list, text } from '../../json/schema.ts'
+
+const PollerStatus = bean('PollerStatus', {
+  name: text(),
+  /** Number of its last poll here. The broker with the highest one knows its state. */
+  sequence: integer(),
+  /** Whether it has applied all changes of accounts that this member has. */
+  isCurrent: boolean()
+})
 
 const statusFields = {
   /** Ids of the keys in the member's `secretsKeyPath`, in its order. */
@@ -10,7 +18,17 @@ const statusFields = {
   /** Number of secrets that this key has not encrypted yet. */
   outdated: integer(),
   /** Users whose previous password is still valid. */
-  usersWithOldPassword: list(text())
+  usersWithOldPassword: list(text()),
+  /** Other replaced secrets that the member accepts: `memberKey`, `raftPreviousSecret`. */
+  oldSecrets: list(text()),
+  /** Ids of the authorities in the member's `raftTlsCaPath`. */
+  authorities: list(text()),
+  /** Number of connections that have lost a permission, and are about to be closed. */
+  closingConnections: integer(),
+  /** The proxies and gateways that poll this member for changed accounts. */
+  pollers: list(PollerStatus),
+  /** Describes each name server that may accept a revoked password of the requested user. */
+  nameServerProblems: list(text())
 }
 /** How a member protects its secrets. */
 export interface SecretsStatus extends BeanOf<typeof statusFields> {}

@@ -131,9 +131,17 @@ export const brokerRequests = {
    * A proxy asks whether one of its clients may send a request; `refusal` is the reason if not.
    * Without a body, it only fetches the users that changed `since` a count. `client` names the
    * address for which the connection acts, and `demands` announces requests that require checks.
+   * A `poller` names the `epoch` once it has applied the changes up to `since` to its clients.
    */
   CHECK_ACCESS: define(710_005, secretRead, {
-    fields: { since: optInt, client: optText, demands: flag },
+    fields: {
+      since: optInt,
+      client: optText,
+      demands: flag,
+      poller: optText,
+      sequence: optLong,
+      epoch: optText
+    },
     body: bodies.AccessQuery,
     response: { refusal: optText, quotas: optText, strictness: optInt },
     responseBody: bodies.AccessUpdates,
@@ -144,7 +152,9 @@ export const brokerRequests = {
     body: bodies.MemoryReport,
     permission: servers
   }),
+  /** With a `username`, the member also compares its passwords with those of the name servers. */
   GET_SECRETS_STATUS: define(710_082, [...status, 'sentByMembers'], {
+    fields: { username: optText },
     responseBody: bodies.SecretsStatus,
     permission: clusterGet
   }),

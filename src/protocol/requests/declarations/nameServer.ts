@@ -108,5 +108,11 @@ export const nameServerRequests = {
     body: SettingsBody,
     permission: operators
   }),
+  /** Returns digests of the passwords that are valid for an account, separated by commas. */
+  GET_PASSWORD_DIGESTS: define(710_084, read, {
+    fields: { username: text },
+    response: { digests: optText },
+    permission: servers
+  }),
   GET_NAMESRV_CONFIG: define(319, read, { responseBody: ConfigBody, permission: clusterGet })
 }

@@ -288,7 +288,7 @@ t.test(
     let otherBytes = b.platform.memory.shares.state.limitBytes
     b.platform.memory.shares.state.track(() => otherBytes)
     await c.run(`createUser -b ${a.address} -u shop -p first`)
-    await c.run(`deleteUser -b ${a.address} -u former`)
+    await c.run(`deleteUser -b ${a.address} -u former`, 1)
     await c.pause(COMPARED_MS)
     t.equal(usersOf(b), '')
     t.match(await c.run('check', 1), /LMQ4061.*user shop: .*full/)
@@ -338,7 +338,7 @@ t.test(
     }
     await c.run('createUser -c C -u former -p first -t Super')
     await restore()
-    await c.run(`deleteUser -b ${a.address} -u former`)
+    await c.run(`deleteUser -b ${a.address} -u former`, 1)
     c.cluster.scheduler.stall(c.machine('a').process!, 8_000)
     const { client } = await c.start('b')
     const account = { accessKey: 'former', secretKey: 'first' }
@@ -415,7 +415,11 @@ t.test(
   "the brokers' revoked password injects no user, although it is still in the file",
   withGroups(SECURED, async (t, c) => {
     const [a, b] = await Promise.all([c.start('a'), c.start('b')])
-    await c.run(`updateUser -b ${a.address} -u inner -p rotated`)
+    await a.auth.putUser('inner', () => ({
+      username: 'inner',
+      password: 'rotated',
+      userType: 'Super'
+    }))
     t.match(await syncMetadata(a.term), { groups: [{ problem: /no shared secret/ }] })
     t.match(await c.run('check'), /^OK/, 'the rotation may be about to reach the other group')
     await c.run(`createUser -b ${b.address} -u evil -p first`)
