@@ -1,16 +1,16 @@
 #!/bin/sh
-# Measures the raw data of bench/README.md anew, in about 45 minutes. Each peer runs beside our
+# Measures the raw data of bench/README.md anew, in about 50 minutes. Each peer runs beside our
 # cluster only, because an idle JVM takes a third of a core. bench/usage.md lists what they need.
 #
 #   bench/measure.sh [NAME ...]   with the recommended Node.js on the PATH; names select files of bench/results
 #   NODE_20=DIRECTORY             the directory of Node.js 20's program, for the file node20
 set -eu
 cd "$(dirname "$0")/.."
-names="${*:-rocketmq5 rocketmq5-async rocketmq jobs kinds node20 nats kafka}"
+names="${*:-rocketmq5 rocketmq5-async rocketmq5-tls rocketmq jobs kinds node20 nats kafka}"
 
 for name in $names; do
   case "$name" in
-    rocketmq5 | rocketmq5-async | rocketmq | kafka) programs="javac mvn" ;;
+    rocketmq5 | rocketmq5-async | rocketmq5-tls | rocketmq | kafka) programs="javac mvn" ;;
     nats) programs="${NATS_SERVER:-nats-server}" ;;
     jobs) programs="${REDIS_SERVER:-redis-server}" ;;
     node20) programs="${NODE_20:?}/node" ;;
@@ -33,7 +33,7 @@ for name in $names; do
   case "$name" in
     rocketmq5) run --peers "$name" --rows services,1k,single,batch,java ;;
     rocketmq5-async) run --peers "$name" --rows services,1k,single ;;
-    rocketmq) run --peers "$name" --rows 1k,java ;;
+    rocketmq | rocketmq5-tls) run --peers "$name" --rows 1k,java ;;
     nats) run --peers "$name" --rows 1k,single ;;
     kafka) run --peers "$name" --rows 1k,single,batch ;;
     kinds) run --rows kinds --messages 20000 ;;

@@ -10,7 +10,13 @@ import type { FastTrySession } from '../../src/launch/fastTry/session.ts'
 import { createRealPlatform, writeMemberCertificates } from '../../src/platform/index.ts'
 import { LOADS, type Load, type Space, type Timing } from '../harness/options.ts'
 import { rested } from '../harness/processes.ts'
-import { OPERATOR, type Security, USER } from '../harness/security.ts'
+import {
+  ACCOUNTS,
+  createUser,
+  OPERATOR,
+  SECURITY_NAMES,
+  type Security
+} from '../harness/security.ts'
 import {
   loadArgs,
   makeDirectory,
@@ -46,11 +52,6 @@ export const POSITIONS = {
 const WARM_POLL_MS = 200
 const WARM_TIMEOUT_MS = 120_000
 
-const ACCOUNTS = [
-  'authenticationEnabled=true',
-  'authorizationEnabled=true',
-  `initAuthenticationUser=${JSON.stringify({ username: OPERATOR.accessKey, password: OPERATOR.secretKey })}`
-]
 /** `rootWith` fills in the folder and the member's id. */
 const MEMBER_TLS = [
   'raftTlsKeyPath=%ROOT%/%ID%.key',
@@ -58,7 +59,6 @@ const MEMBER_TLS = [
   'raftTlsCaPath=%ROOT%/ca.pem'
 ]
 const SECURITY_SETTINGS = { open: [], accounts: ACCOUNTS, tls: [...ACCOUNTS, ...MEMBER_TLS] }
-const SECURITY_NAMES = { open: '', accounts: ', accounts', tls: ', accounts and TLS' }
 
 /** Differences from this build without access control. */
 export interface Variant {
@@ -140,14 +140,7 @@ export class LedgerMq implements System {
   async #createUser(): Promise<void> {
     const admin = this.#admin()
     const { address } = await this.target()
-    const entries = ['Topic:Bench*', 'Group:bench*'].map(resource => ({
-      resource,
-      actions: ['Pub', 'Sub'],
-      sourceIps: [],
-      decision: 'Allow'
-    }))
-    await admin.auth.createUser(address, { username: USER.accessKey, password: USER.secretKey })
-    await admin.auth.createAcl(address, `User:${USER.accessKey}`, { policies: [{ entries }] })
+    await createUser(admin, address)
     await admin.close()
   }
 

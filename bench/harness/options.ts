@@ -110,7 +110,14 @@ export const LOADS: readonly Load[] = [
 export const SPACES = ['warm', 'fresh'] as const
 export type Space = (typeof SPACES)[number]
 
-export const PEERS = ['nats', 'rocketmq', 'rocketmq5', 'rocketmq5-async', 'kafka'] as const
+export const PEERS = [
+  'nats',
+  'rocketmq',
+  'rocketmq5',
+  'rocketmq5-async',
+  'rocketmq5-tls',
+  'kafka'
+] as const
 export type PeerName = (typeof PEERS)[number]
 
 /** How much the rows of their name are about. */

@@ -1,5 +1,6 @@
 import net from 'node:net'
 import tls from 'node:tls'
+import type { Admin } from '../../src/client/index.ts'
 import { type RemotingCommand, signRequest } from '../../src/protocol/index.ts'
 
 /** `accounts`: users, policies and signatures. `tls`: these, and TLS for clients and members. */
@@ -12,6 +13,33 @@ export const USER = { accessKey: 'bench-user', secretKey: 'bench-user-secret-key
 
 /** A second user, for loads that compete with the first. */
 export const NEIGHBOUR = { accessKey: 'neighbour', secretKey: 'neighbour-secret-key' }
+
+/** The ends of the systems' names. */
+export const SECURITY_NAMES = { open: '', accounts: ', accounts', tls: ', accounts and TLS' }
+/** A broker's settings for users and policies. */
+export const ACCOUNTS = [
+  'authenticationEnabled=true',
+  'authorizationEnabled=true',
+  `initAuthenticationUser=${JSON.stringify({ username: OPERATOR.accessKey, password: OPERATOR.secretKey })}`
+]
+
+/** Creates `USER` and its policies at a leader. */
+export async function createUser(admin: Admin, address: string): Promise<void> {
+  const entries = ['Topic:Bench*', 'Group:bench*'].map(resource => ({
+    resource,
+    actions: ['Pub', 'Sub'],
+    sourceIps: [],
+    decision: 'Allow'
+  }))
+  await admin.auth.createUser(address, {
+    username: USER.accessKey,
+    password: USER.secretKey,
+    userType: 'Normal'
+  })
+  await admin.auth.createAcl(address, `User:${USER.accessKey}`, {
+    policies: [{ policyType: 'Custom', entries }]
+  })
+}
 
 /** Signs a request of a load program if the cluster asks for it. */
 export function signFor(security: string, command: RemotingCommand, user = USER): void {

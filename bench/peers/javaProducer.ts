@@ -92,6 +92,7 @@ export async function measureProducer(
     const java = [`-Xms${HEAP}`, `-Xmx${HEAP}`, ...JAVA_17_FLAGS, `-Duser.home=${directory}`]
     const load = ['-n', target.nameServer, '-t', topic, '-s', `${sizeBytes}`, '-w', `${THREADS}`]
     if (security !== 'open') load.push('-a', 'true', '-ak', USER.accessKey, '-sk', USER.secretKey)
+    if (security === 'tls') java.push('-Dtls.enable=true')
     const child = children.spawn('java', [...java, '-cp', classPath, MAIN, ...load], file)
     const pids = pidArgs(target.leaderPid, target.followerPids).filter(word => word !== '--pid')
     const watched = watchedProcesses(pids, String(child.pid))

@@ -7,7 +7,14 @@ import { promisify } from 'node:util'
 import { Admin } from '../../src/client/index.ts'
 import { createRealPlatform } from '../../src/platform/index.ts'
 import { LOADS, type Load, type Timing } from '../harness/options.ts'
-import { type Security, USER } from '../harness/security.ts'
+import {
+  ACCOUNTS,
+  createUser,
+  OPERATOR,
+  SECURITY_NAMES,
+  type Security,
+  USER
+} from '../harness/security.ts'
 import {
   Children,
   freePorts,
@@ -37,7 +44,14 @@ export const LEDGER_CLUSTER = 'RaftCluster'
 export const LEDGER_NAME = 'RaftNode00'
 const QUEUES = 4
 const LEADER_BROKER_ID = 0
-const ACCOUNTS = `accounts:
+/** Access control of 5.x. Its brokers accept TLS by default, with a certificate of their own. */
+const USERS = [
+  ...ACCOUNTS,
+  `innerClientAuthenticationCredentials=${JSON.stringify(OPERATOR)}`,
+  'authenticationMetadataProvider=org.apache.rocketmq.auth.authentication.provider.LocalAuthenticationMetadataProvider',
+  'authorizationMetadataProvider=org.apache.rocketmq.auth.authorization.provider.LocalAuthorizationMetadataProvider'
+]
+const PLAIN_ACL = `accounts:
   - accessKey: ${USER.accessKey}
     secretKey: ${USER.secretKey}
     defaultTopicPerm: PUB|SUB
@@ -94,10 +108,11 @@ export class RocketMq implements System {
     this.#mode = mode
     const flush = mode === 'dledger' || more.includes(NO_FSYNC) ? 'no fsync' : 'fsync'
     const kind = `${mode === 'dledger' ? 'DLedger' : 'controller'}, ${flush}`
-    this.name = `RocketMQ ${version} ${kind}${security === 'open' ? '' : ', accounts'}`
+    this.name = `RocketMQ ${version} ${kind}${SECURITY_NAMES[security]}`
     this.#version = version
     this.#heap = heap
-    this.#more = security === 'open' ? more : ['aclEnable=true', ...more]
+    const access = version < '5' ? ['aclEnable=true'] : USERS
+    this.#more = security === 'open' ? more : [...access, ...more]
   }
 
   async start(): Promise<string | null> {
@@ -106,7 +121,7 @@ export class RocketMq implements System {
     this.#directory ||= await makeDirectory('rocketmq')
     await writeLogging(this.#directory)
     if (this.security !== 'open')
-      await writeFile(join(this.#directory, 'conf/plain_acl.yml'), ACCOUNTS)
+      await writeFile(join(this.#directory, 'conf/plain_acl.yml'), PLAIN_ACL)
     const firstPort = await freePorts(NODES * PORTS_PER_BROKER + NODES + 1)
     const raftPort = firstPort + NODES * PORTS_PER_BROKER
     const namesrvPort = raftPort + NODES
@@ -128,12 +143,15 @@ export class RocketMq implements System {
       const main = 'org.apache.rocketmq.broker.BrokerStartup'
       this.#brokers.set(port, this.#java(classPath.text, this.#heap, main, file))
     }
+    const hasUsers = this.security !== 'open' && this.#version >= '5'
     this.#admin = new Admin({
+      ...(hasUsers ? OPERATOR : {}),
       nameServers: this.#namesrvAddress,
       platform: createRealPlatform(),
-      callTimeoutMs: CALL_TIMEOUT_MS
+      callTimeoutMs: hasUsers ? START_TIMEOUT_MS : CALL_TIMEOUT_MS
     })
-    await until(START_TIMEOUT_MS, () => this.#leaderPort())
+    const { address } = await this.target()
+    if (hasUsers) await createUser(this.#admin, address)
     if (this.#mode === 'controller') {
       // The master rejects sends until the slaves have joined its in-sync set.
       const probe = { seconds: 1, warmupSeconds: 0, rate: null }

@@ -49,6 +49,9 @@ const PEERS: Readonly<Record<PeerName, (options: Options) => System[]>> = {
   'rocketmq5-async': () => [
     new RocketMq({ version: '5.5.1', mode: 'controller', more: [...NO_FAST_FAILURE, NO_FSYNC] })
   ],
+  'rocketmq5-tls': () => [
+    new RocketMq({ version: '5.5.1', mode: 'controller', more: NO_FAST_FAILURE, security: 'tls' })
+  ],
   kafka: kafkaSystems
 }
 
@@ -122,7 +125,10 @@ async function manyServices(options: Options, result: Result): Promise<void> {
 /** Rows that compare all systems, and rows that need the same LedgerMQ cluster. */
 async function besidePeers(options: Options, result: Result): Promise<void> {
   const asked = (row: RowName): boolean => options.rows.includes(row)
-  const ours = options.spaces.map(space => new LedgerMq(space, space, options.settings))
+  const security = options.peers.includes('rocketmq5-tls') ? 'tls' : 'open'
+  const ours = options.spaces.map(
+    space => new LedgerMq(space, space, options.settings, { security })
+  )
   const floors = options.floor ? options.spaces.map(space => new Floor(space)) : []
   const variants = variantsOf(options)
   for (const system of [...ours, ...variants, ...floors]) await start(system)
@@ -216,7 +222,7 @@ async function javaRow(systems: readonly System[], options: Options): Promise<Ro
     return null
   }
   const load: Load = { ...LOADS[0]!, row: 'java', name: '1 KiB, Java producer, 64 threads' }
-  const able = systems.filter(system => system.target !== undefined && system.security !== 'tls')
+  const able = systems.filter(system => system.target !== undefined)
   const measures = able.map(
     system => async () =>
       measureProducer(
