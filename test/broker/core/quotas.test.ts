@@ -176,7 +176,7 @@ t.test('quotas of one broker', async t => {
   await t.test(
     'retries and dead letters count for the consumer, and wait at its quota',
     async t => {
-      const [client, name] = await team({ storedBytes: 20 * KB })
+      const [client, name] = await team({ storedBytes: 25 * KB })
       await grant(broker, name, ['Topic:Payments'], ['Sub'])
       const { offset } = await bank.put('Payments', Buffer.alloc(10 * KB))
       const ofBank = storedBy(broker, 'bank')
