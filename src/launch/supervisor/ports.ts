@@ -112,6 +112,7 @@ export class Ports {
         break
       case 'identity':
         this.#identity = message.identity
+        preloadTls().catch(() => {})
         break
       case 'fallbacks':
         this.#fallbacks = message.fallbacks
@@ -158,7 +159,6 @@ export class Ports {
     if (this.hasFallbackBrokers) loadProtocol().catch(() => {})
   }
 
-  /** Loads TLS for the first connection that needs it, to keep this process small. */
   #loadEncryption(): Promise<Encryption> {
     this.#encryption ??= import('../../platform/tls/encryption.ts').then(
       ({ Encryption }) => new Encryption(this.#fallbacks.tls, [], this.#logger, this.#identity)
@@ -226,6 +226,14 @@ export class Ports {
     const text = received.toString('base64')
     this.#send({ type: 'connection', connection, listener, received: text, decrypted }, client)
   }
+}
+
+/** Loads the relay's code for a broker that uses TLS: after a crash, handshakes need the CPU. */
+async function preloadTls(): Promise<void> {
+  await Promise.all([loadProtocol(), import('../../platform/tls/encryption.ts')])
+  // The first context parses the root certificates of Node.js.
+  const { createSecureContext } = await import('node:tls')
+  createSecureContext()
 }
 
 function portOf(server: net.Server): number | null {

@@ -1,4 +1,4 @@
-/** The parts of the protocol that the supervisor loads only when its broker has died. */
+/** The parts of the protocol that the supervisor loads on demand, to stay small. */
 import { type RemotingCommand, response } from '../../protocol/frames/command.ts'
 import { encodeCommand } from '../../protocol/frames/commandCodec.ts'
 import { fieldText } from '../../protocol/requests/commands.ts'

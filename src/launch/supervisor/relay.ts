@@ -199,13 +199,17 @@ export class SupervisorRelay {
     const startTimeout = (): void => {
       if (this.#member !== member) return
       clearTimeout(this.#timer)
-      this.#timer = setTimeout(() => {
+      const expire = (): void => {
+        if (this.#timer !== timer || this.#member !== member || this.#isRelaying) return
         this.#connectTimeoutMs = Math.min(CONNECT_TIMEOUT_MS_MAX, 2 * this.#connectTimeoutMs)
         this.#failsFast = false
         next()
-      }, this.#connectTimeoutMs)
+      }
+      // Responses are read first: other clients' handshakes may have used up the time.
+      const timer: NodeJS.Timeout = setTimeout(() => setImmediate(expire), this.#connectTimeoutMs)
+      this.#timer = timer
     }
-    member.once('close', next)
+    member.once('connect', startTimeout).once('close', next)
     this.#introduce(member, address, startTimeout)
       .then(accepted => {
         if (this.#member !== member) return
