@@ -35,10 +35,9 @@ export interface FallbackBrokers {
 }
 
 /** The addresses of a client's connection whose TLS ends in the supervisor. */
-export type Endpoints = Pick<
-  net.Socket,
-  'remoteAddress' | 'remotePort' | 'localAddress' | 'localPort'
->
+export type Endpoints = {
+  readonly [Key in 'remoteAddress' | 'remotePort' | 'localAddress' | 'localPort']: net.Socket[Key]
+}
 
 export type FromBroker =
   | { type: 'listen'; id: number; port: number; host: string | undefined }
