@@ -208,8 +208,8 @@ function startClient(
       HOME: directory,
       NAMESRV_ADDR: nameServers,
       PROXY_ADDR: '127.0.0.1:8081',
-      // Nine brokers leave a small machine little time for messages.
-      PAUSE_MS: fault.scales && '2000',
+      // Six or nine brokers with TLS leave two cores little time for messages.
+      ...(IS_PRODUCTION && { PAUSE_MS: fault.scales ? '2000' : '1000' }),
       ROUTE_POLL_MS: fault.routePollMs?.toString(),
       ...(hasAccounts(fault) && {
         ACCESS_KEY: APPLICATION.accessKey,
