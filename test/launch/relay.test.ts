@@ -51,7 +51,7 @@ const { clock } = createRealPlatform()
  */
 async function startMember(
   t: Test,
-  { tls = TLS_DEFAULTS, challengeMs = 0 } = {}
+  { tls = TLS_DEFAULTS, onChallenge = async (): Promise<void> => {} } = {}
 ): Promise<{ address: string; release: () => void; stop: () => Promise<void> }> {
   const { network } = createRealPlatform(tls)
   const server = new RemotingServer({ clock, network, logger: silentLogger, port: 0 })
@@ -60,7 +60,7 @@ async function startMember(
     release = resolve
   })
   server.handle(RequestCode.CHALLENGE, async () => {
-    await pause(clock, challengeMs)
+    await onChallenge()
     return response(ResponseCode.SUCCESS, null, { __LMQ_NUMBER: '42' })
   })
   server.handle(RequestCode.INTRODUCTION, (command, connection) => {
@@ -212,10 +212,60 @@ t.test('members that want TLS are reached with it', async t => {
 })
 
 t.test('a member that is too slow for the first attempt gets more time', async t => {
-  const member = await startMember(t, { challengeMs: 600 })
+  const member = await startMember(t, { onChallenge: () => pause(clock, 600) })
   const client = await Client.connect(t, [member.address])
   client.send(RequestCode.HEART_BEAT, 7)
   t.match(await client.answer(), { opaque: 7 })
+})
+
+t.test('an introduction does not start over while the member admits other clients', async t => {
+  const timeouts: (() => void)[] = []
+  const real = setTimeout
+  t.intercept(globalThis, 'setTimeout', {
+    value(callback: () => void, ms: number) {
+      if (ms === 500) timeouts.push(callback)
+      return real(ms === 500 ? () => {} : callback, ms)
+    }
+  })
+  t.capture(performance, 'now', () => 0)
+  let challenges = 0
+  let resume = (): void => {}
+  const resumed = new Promise<void>(resolve => {
+    resume = resolve
+  })
+  const member = await startMember(t, {
+    async onChallenge() {
+      challenges += 1
+      if (challenges === 1) await resumed
+    }
+  })
+  const waiting = await Client.connect(t, [member.address])
+  waiting.send(RequestCode.HEART_BEAT, 1)
+  while (challenges === 0) await pause(clock, 1)
+  const other = await Client.connect(t, [member.address])
+  other.send(RequestCode.HEART_BEAT, 2)
+  await other.answer()
+  t.ok(timeouts.length > 0)
+  for (const expire of timeouts.splice(0)) expire()
+  await new Promise(setImmediate)
+  resume()
+  t.match(await waiting.answer(), { opaque: 1 })
+  t.equal(challenges, 2)
+})
+
+t.test('further connections to a member resume the TLS session of the first', async t => {
+  useQuickKeys(t)
+  const { address } = await startMember(t, { tls: ENFORCING })
+  const encryption = new Encryption(ENFORCING)
+  const connect = async () => {
+    const plain = net.connect(Number(address.split(':')[1]), '127.0.0.1')
+    t.teardown(() => void plain.destroy())
+    return (await encryption.connect(plain, address)).on('error', () => {}).resume()
+  }
+  await once(await connect(), 'session')
+  const second = await connect()
+  await once(second, 'secureConnect')
+  t.ok(second.isSessionReused())
 })
 
 t.test('the broker takes over when no request is pending, and pulls are reissued', async t => {

@@ -58,5 +58,6 @@ function fallbackBrokersOf(broker: Broker, tls: TlsSettings): FallbackBrokers {
  */
 function isReady(broker: Broker): boolean {
   const { leaderId, lacksState, appliedIndex, commitIndex } = broker.store.raft.status()
-  return (leaderId !== null || broker.lacksMaster()) && !lacksState && appliedIndex >= commitIndex
+  const canServe = leaderId === null ? broker.lacksMaster() : !broker.accountsLease.isExpired
+  return canServe && !lacksState && appliedIndex >= commitIndex
 }

@@ -54,6 +54,9 @@ export interface RelayOwner {
   ended(): void
 }
 
+/** The number of responses from each member in the introductions of all relays, by address. */
+const progress = new Map<string, number>()
+
 /** Set before any member is dialed. */
 let protocol: typeof import('./protocol.ts')
 
@@ -199,8 +202,14 @@ export class SupervisorRelay {
     const startTimeout = (): void => {
       if (this.#member !== member) return
       clearTimeout(this.#timer)
+      const before = progress.get(address)
       const expire = (): void => {
         if (this.#timer !== timer || this.#member !== member || this.#isRelaying) return
+        // The member is busy with other clients, and starting over would add to that work.
+        if (progress.get(address) !== before && performance.now() < this.#untilMs) {
+          startTimeout()
+          return
+        }
         this.#connectTimeoutMs = Math.min(CONNECT_TIMEOUT_MS_MAX, 2 * this.#connectTimeoutMs)
         this.#failsFast = false
         next()
@@ -227,14 +236,18 @@ export class SupervisorRelay {
     // Members that forward in plaintext may have no client certificate.
     const encrypts = tls.connects || (this.#isEncrypted && tls.clientCertificate !== 'require')
     const member: net.Socket = encrypts
-      ? await (await this.#owner.encryption()).connect(plain)
+      ? await (await this.#owner.encryption()).connect(plain, address)
       : plain
-    member.on('error', () => plain.destroy()).once('secureConnect', onStep)
+    const onResponse = (): void => {
+      progress.set(address, (progress.get(address) ?? 0) + 1)
+      onStep()
+    }
+    member.on('error', () => plain.destroy()).once('secureConnect', onResponse)
     onStep()
     const { remoteAddress = '', remotePort = 0 } = this.#client
     const client = { host: remoteAddress, port: remotePort }
     const number = challengeOf(await this.#invoke(member, request(memberRequests.CHALLENGE.code)))
-    onStep()
+    onResponse()
     const proofOf = (each: string): string => membershipProof(each, address, number, client)
     await this.#invoke(member, introductionRequest(proofOf(key), client, proofOf(relayKey)))
     return member

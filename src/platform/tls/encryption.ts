@@ -41,7 +41,11 @@ export class Encryption {
   /** Called with the server's key and certificates when they are first used, and after a change. */
   onIdentity: (identity: SecureContextOptions) => void = () => {}
   #accepting: { identity: SecureContextOptions; server: Server; untilMs: number } | null = null
-  #connecting: { identity: SecureContextOptions | null; context: SecureContext } | null = null
+  #connecting: {
+    identity: SecureContextOptions | null
+    context: SecureContext
+    sessions: Map<string, Buffer>
+  } | null = null
   /** By the connection below TLS. */
   readonly #handshakes = new WeakMap<Socket, Handshake>()
 
@@ -134,22 +138,32 @@ export class Encryption {
     }
   }
 
-  /** Resolves at once; the socket emits `secureConnect` after the handshake. */
-  async connect(plain: Socket): Promise<TLSSocket> {
+  /**
+   * Resolves at once; the socket emits `secureConnect` after the handshake. Resumes the last
+   * session with `member`, the address of a member of the group, unless the files have changed.
+   */
+  async connect(plain: Socket, member?: string): Promise<TLSSocket> {
     const { testMode, client } = this.settings
     nodeTls ??= await import('node:tls')
     const identity = testMode ? null : await this.#client.current()
     if (this.#connecting === null || this.#connecting.identity !== identity)
-      this.#connecting = { identity, context: nodeTls.createSecureContext({ ...identity }) }
+      this.#connecting = {
+        identity,
+        context: nodeTls.createSecureContext({ ...identity }),
+        sessions: new Map()
+      }
+    const { context, sessions } = this.#connecting
     const secure = nodeTls.connect({
       ...identity,
-      secureContext: this.#connecting.context,
+      secureContext: context,
+      session: member === undefined ? undefined : sessions.get(member),
       socket: plain,
       rejectUnauthorized: !testMode && client.verifiesPeer,
       // As in RocketMQ, the certificate's issuer is verified but not its name, because brokers are
       // known by address.
       checkServerIdentity: () => undefined
     })
+    if (member !== undefined) secure.on('session', session => sessions.set(member, session))
     return secure.once('secureConnect', () => this.#verifiedServers.add(secure, identity ?? {}))
   }
 }

@@ -102,11 +102,18 @@ export class FileIdentity implements TlsIdentity {
       throw new Error(
         'set tls.server.keyPath and tls.server.certPath, or tls.test.mode.enable=true'
       )
+    // Each file takes four turns of the event loop, for which a handshake may wait.
+    const reads = [keyPath, certPath, verifiesPeer ? trustCertPath : null].map(async path =>
+      path === null ? undefined : await readFile(path, 'utf8')
+    )
+    // Of several errors, the first file's is then always the one that is reported.
+    await Promise.allSettled(reads)
+    const [key, cert, ca] = await Promise.all(reads)
     const options: SecureContextOptions = {}
-    if (keyPath !== null) options.key = await readFile(keyPath, 'utf8')
+    if (key !== undefined) options.key = key
     if (keyPassword !== null) options.passphrase = keyPassword
-    if (certPath !== null) options.cert = await readFile(certPath, 'utf8')
-    if (verifiesPeer && trustCertPath !== null) options.ca = await readFile(trustCertPath, 'utf8')
+    if (cert !== undefined) options.cert = cert
+    if (ca !== undefined) options.ca = ca
     return options
   }
 
