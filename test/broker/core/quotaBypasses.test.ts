@@ -1,6 +1,7 @@
 // tier: fast
 
 import t from 'tap'
+import { AccountUsage } from '../../../src/broker/core/quotas/accountUsage.ts'
 import { newTopic } from '../../../src/broker/metadata/topics/index.ts'
 import { RepeatedSends } from '../../../src/broker/produce/send/repeatedSends.ts'
 import {
@@ -157,4 +158,41 @@ t.test("an account that consumes with another's group pays for its commands", as
   const before = ledger.of(name)
   await guest.client.popOne(name, name)
   t.same([ledger.of(name), ledger.of(guest.name) > 0], [before, true])
+})
+
+t.test('writes beyond the storage quota are limited by quota and retention', async t => {
+  const retentionMs = 72 * 3_600_000
+  /** Returns the megabytes of retries that an account stores within this time. */
+  const retried = (storedBytes: number, forMs: number, awaitsReads: boolean): number => {
+    let [nowMs, megabytes] = [0, 0]
+    const host = { clock: platform.clock, logTimeMs: () => nowMs, retentionMs: () => retentionMs }
+    const usage = new AccountUsage('a', { storedBytes } as never, host as never)
+    for (; nowMs < forMs; nowMs += awaitsReads ? usage.overdraftMs : 10_000) {
+      if (!usage.mayOverdraw('retry', 1e6)) continue
+      usage.overdraw('retry', 1e6)
+      usage.exceedQuota(1e6)
+      megabytes += 1
+    }
+    return megabytes
+  }
+  t.equal(retried(1e9, 3_600_000, true), 944, 'the first quota has the full rate')
+  t.ok(Math.abs(retried(1e9, retentionMs, true) - 2_000) <= 1)
+  t.equal(retried(1e6, retentionMs, true), 276)
+  t.equal(retried(1e6, retentionMs, false), 536)
+})
+
+t.test('send-backs without reads are rejected in the end, until the quota is raised', async t => {
+  const { name, client, limit } = await team()
+  const body = Buffer.alloc(1_000 * KB)
+  const sent = await Promise.all([1, 2, 3].map(() => client.put(name, body)))
+  const sendBack = async () => {
+    const fields = { offset: sent.pop()!.offset, group: name, delayLevel: -1 }
+    return (await client.invoke(RequestCode.CONSUMER_SEND_MSG_BACK, fields)).code
+  }
+  await limit({ storedBytes: KB })
+  // Uses up the burst, and the retention time at a byte per ms.
+  quotas.of(name)!.exceedQuota(16_000 * KB + broker.config.values.fileReservedTime * 3_600_000)
+  t.same([await sendBack(), await sendBack()], [SUCCESS, FLOW_CONTROL])
+  await limit({ storedBytes: 2 * KB })
+  t.equal(await sendBack(), SUCCESS)
 })

@@ -25,15 +25,19 @@ const FREE_BYTES_PER_SECOND = 4_096
 const FREE_BURST_MS = 60_000
 
 /** Kinds of writes that may exceed the storage quota. Consumers send a `copy` themselves. */
-const OVERDRAFTS = ['retry', 'copy', 'command'] as const
-export type Overdraft = (typeof OVERDRAFTS)[number]
+export type Overdraft = 'retry' | 'copy' | 'command'
+/** Each kind has a rate of its own, and their `total` has a lower one with a large burst. */
+const DEBT_KINDS = ['retry', 'copy', 'command', 'total'] as const
 /** The log times at which the overdrafts of an account are paid for, ms. */
-type Debts = Record<Overdraft, number>
+type Debts = Record<(typeof DEBT_KINDS)[number], number>
 /** Debts in the log, with the quota under which they arose, if there was one. */
 export type RecordedDebts = { debts: Debts; storedBytes?: number | undefined }
 /** Rates to which the account's reads then slow them. */
 const OVERDRAFT_BYTES_PER_SECOND = { retry: 262_144, copy: 16_384, command: 16_384 }
 const OVERDRAFT_BURST_MS = 1_000
+/** The total may be one quota at once, and one more per retention time, but at least these. */
+const TOTAL_BURST_BYTES_MIN = 16 * 1_048_576
+const TOTAL_BYTES_PER_MS_MIN = 1
 /** Copies and commands are a flood if they go on although reads must wait this long, ms. */
 const COMMAND_DEBT_MS_MAX = 60_000
 
@@ -55,6 +59,8 @@ export interface UsageHost {
   readonly logger: Logger
   readonly warnings: LogThrottle
   logTimeMs(): number
+  /** Returns how long the log keeps a write, ms; above 0. */
+  retentionMs(): number
 }
 
 /**
@@ -155,30 +161,46 @@ export class AccountUsage {
 
   /** Returns false if this many more bytes beyond its storage quota would be a flood. */
   mayOverdraw(kind: Overdraft, bytes: number): boolean {
+    // A client can send messages back, or lock queues, without the reads that would slow it.
+    if (this.#debtMs('total') > this.#host.retentionMs()) return false
     const moreMs = (bytes * 1_000) / OVERDRAFT_BYTES_PER_SECOND[kind]
     return kind === 'retry' || this.#debtMs(kind) + moreMs <= COMMAND_DEBT_MS_MAX
   }
 
-  /** Counts bytes beyond its storage quota, which delay its reads. */
+  /** Counts bytes beyond its storage quota or its share of the disk, which delay its reads. */
   overdraw(kind: Overdraft, bytes: number): void {
-    this.debts ??= { retry: 0, copy: 0, command: 0 }
-    const fromMs = Math.max(this.debts[kind], this.#host.logTimeMs() - OVERDRAFT_BURST_MS)
-    this.debts[kind] = fromMs + (bytes * 1_000) / OVERDRAFT_BYTES_PER_SECOND[kind]
+    this.#addDebt(kind, (bytes * 1_000) / OVERDRAFT_BYTES_PER_SECOND[kind], OVERDRAFT_BURST_MS)
+  }
+
+  /**
+   * Counts bytes beyond its finite storage quota toward the total. Its earlier bytes do not count,
+   * so that it can consume its backlog after the quota was lowered.
+   */
+  exceedQuota(bytes: number): void {
+    const quota = this.limits.storedBytes
+    const bytesPerMs = Math.max(quota / this.#host.retentionMs(), TOTAL_BYTES_PER_MS_MIN)
+    this.#addDebt('total', bytes / bytesPerMs, Math.max(quota, TOTAL_BURST_BYTES_MIN) / bytesPerMs)
+  }
+
+  #addDebt(kind: keyof Debts, ms: number, burstMs: number): void {
+    // The log's time may be less than the total's burst, and JSON has no infinity.
+    this.debts ??= { retry: 0, copy: 0, command: 0, total: Number.MIN_SAFE_INTEGER }
+    this.debts[kind] = Math.max(this.debts[kind], this.#host.logTimeMs() - burstMs) + ms
   }
 
   /** Takes over the debts that a leader has recorded, unless the quota was raised since. */
   inherit({ debts, storedBytes }: RecordedDebts): void {
     if (this.limits.storedBytes > (storedBytes ?? Number.POSITIVE_INFINITY)) return
     this.debts ??= debts
-    for (const kind of OVERDRAFTS) this.debts[kind] = Math.max(this.debts[kind], debts[kind])
+    for (const kind of DEBT_KINDS) this.debts[kind] = Math.max(this.debts[kind], debts[kind])
   }
 
   /** Time for which its writes beyond the storage quota delay its reads, ms. */
   get overdraftMs(): number {
-    return this.debts === null ? 0 : Math.max(...OVERDRAFTS.map(kind => this.#debtMs(kind)))
+    return this.debts === null ? 0 : Math.max(...DEBT_KINDS.map(kind => this.#debtMs(kind)))
   }
 
-  #debtMs(kind: Overdraft): number {
+  #debtMs(kind: keyof Debts): number {
     return this.debts === null ? 0 : Math.max(0, this.debts[kind] - this.#host.logTimeMs())
   }
 

@@ -20,7 +20,7 @@ import type { FairLimit, FairLimits } from '../limits/index.ts'
 import { AccountUsage, type QuotaRejection, type UsageHost } from './accountUsage.ts'
 import { DEBTS, limitsOf, QUOTAS, QUOTAS_CHANGED } from './definitions.ts'
 import type { OwnedKind } from './owners.ts'
-import { AccountStorage, type StorageHost } from './storage.ts'
+import { AccountStorage, MS_PER_HOUR, type StorageHost } from './storage.ts'
 
 interface Needs extends StorageHost {
   readonly logger: Logger
@@ -63,7 +63,8 @@ export class Quotas {
     const { clock } = platform
     this.#broker = broker
     const warnings = new LogThrottle(clock, LOG_INTERVAL_MS)
-    this.#host = { clock, logger, warnings, logTimeMs: () => store.raft.timeMs() }
+    const retentionMs = (): number => Math.max(1, config.values.fileReservedTime) * MS_PER_HOUR
+    this.#host = { clock, logger, warnings, retentionMs, logTimeMs: () => store.raft.timeMs() }
     const share = (name: string, usage: () => QuotaUsageView, max: () => number): FairLimit =>
       limits.add({ name, ownedBy: 'account', usage, max })
     const owned = (kind: OwnedKind) => () => this.#storage?.[kind].counts ?? NO_USAGE

@@ -53,7 +53,7 @@ const REVIEW_MS = 1_000
 const RECORD_DEBTS_MS = 200
 /** Maximum number of groups whose use by another account than their owner is remembered. */
 const GUESTS_MAX = 10_000
-const MS_PER_HOUR = 3_600_000
+export const MS_PER_HOUR = 3_600_000
 
 /** Charges each byte of the log to its account, during one leader term. */
 export class AccountStorage implements Meter {
@@ -255,6 +255,7 @@ export class AccountStorage implements Meter {
     const isWithin = stored <= usage.limits.storedBytes * RETRY_QUOTA_FACTOR
     if (isWithin && this.#hasShare(usage, stored, RETRY_SHARE_FACTOR)) return
     usage.overdraw(kind, bytes)
+    if (!isWithin) usage.exceedQuota(bytes)
     this.#recordDebts(usage)
   }
 
