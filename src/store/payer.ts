@@ -3,7 +3,7 @@ import type { MessageInput } from './messageInput.ts'
 
 /**
  * Names an account: directly, else by a consumer group, else by a topic. A message names its
- * sender, and a retry the owner of its group.
+ * sender, and a retry its group.
  */
 export type Party = {
   readonly account?: string | undefined

@@ -196,3 +196,16 @@ t.test('send-backs without reads are rejected in the end, until the quota is rai
   await limit({ storedBytes: 2 * KB })
   t.equal(await sendBack(), SUCCESS)
 })
+
+t.test("retries in another account's group slow their consumer, and not the owner", async t => {
+  const [owner, guest] = [await team(), await team()]
+  const { name } = owner
+  await grant(broker, guest.name, [`Topic:${name}`, `Group:${name}`])
+  const { offset } = await owner.client.put(name, Buffer.alloc(100 * KB))
+  await owner.client.pull(name, 0, 0, { group: name })
+  for (const { limit } of [owner, guest]) await limit({ storedBytes: 0 })
+  const fields = { offset, group: name, delayLevel: -1 }
+  await guest.client.must(RequestCode.CONSUMER_SEND_MSG_BACK, fields)
+  t.equal(quotas.of(name)!.debts, null)
+  t.not(quotas.of(guest.name)!.debts, null)
+})

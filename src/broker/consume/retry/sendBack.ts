@@ -22,7 +22,7 @@ import { type Caller, clientOf } from '../../core/caller.ts'
 import { awaitsDeletion, deletedTopicOf } from '../../core/deletedTopics.ts'
 import type { Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { quotaResponse, untilReadable } from '../../core/quotas/index.ts'
+import { type AccountUsage, quotaResponse, untilReadable } from '../../core/quotas/index.ts'
 import { withReservation } from '../../core/reserving.ts'
 import { abortFailure } from '../../metadata/groups/index.ts'
 import { hasForked } from '../../metadata/offsets/index.ts'
@@ -49,6 +49,7 @@ const OUTCOME_POLL_MS = 100
 
 interface SendBack extends Failed {
   readonly bytes: Buffer
+  readonly usage: AccountUsage | null
   /** Whether the client repeats the request until it knows the outcome. */
   readonly isRepeatable: boolean
 }
@@ -119,7 +120,7 @@ async function sendBack(
   const ms = values.timerWheelEnable ? header.delayMs : undefined
   const requested = request.version >= Version.V3_4_9 ? header.maxReconsumeTimes : null
   const back: SendBack = {
-    ...{ group, bytes, message, isDeferred, isRepeatable },
+    ...{ group, bytes, usage, message, isDeferred, isRepeatable },
     failure: isDeferred ? undefined : failure,
     failures: isDeferred ? earlier : earlier + 1,
     retries: isDeferred ? earlier : requested,
@@ -186,6 +187,9 @@ async function putBack(
   const { groupName, retryQueueNums } = back.group
   const mayOverdraw = isFirst && !back.isDeferred && back.failures <= OVERDRAFT_RETRIES_MAX + 1
   const overdraft = mayOverdraw ? 'retry' : undefined
+  // Another account may have used the group while this request waited.
+  const becomePayer = () => back.usage && broker.quotas.storage?.usesGroup(back.usage, groupName)
+  becomePayer()
   const overQuota = broker.quotas.retryRejection(groupName, back.bytes.length, overdraft)
   if (overQuota !== null) return quotaResponse(overQuota)
   const queues = Math.max(1, retryQueueNums)
@@ -202,6 +206,7 @@ async function putBack(
     awaitsDeletion(broker.store, back.bytes)
   if (copy === null || isDeleted) return response(ResponseCode.SUCCESS)
   if ('remark' in copy) return response(copy.code, copy.remark)
+  becomePayer()
   const result = term.tryAppend([copy.input], { payer: { group: groupName } })
   if (result === 'notLeader') throw term.notLeader()
   if (typeof result === 'string')

@@ -151,7 +151,7 @@ export class Owners {
  * Returns the owner of a topic. Retry and dead-letter topics belong to the owner of their group.
  */
 export function ownerOfTopic(
-  { topics, groups }: Readonly<Record<OwnedKind, Owners>>,
+  { topics, groups }: Readonly<Record<OwnedKind, Pick<Owners, 'of' | 'exists'>>>,
   topic: string
 ): string | undefined {
   if (!isGroupTopic(topic)) return topics.of(topic)

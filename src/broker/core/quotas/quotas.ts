@@ -227,7 +227,7 @@ export class Quotas {
   retryRejection(group: string, bytes: number, overdraft?: 'retry'): QuotaRejection | null {
     const storage = this.#storage
     if (storage === null) return null
-    const usage = this.of(storage.groups.of(group) ?? '')
+    const usage = this.of(storage.groupPayers.of(group) ?? '')
     return usage === null ? null : storage.rejection(usage, bytes, true, overdraft)
   }
 

@@ -61,6 +61,11 @@ export class AccountStorage implements Meter {
   readonly written = { accounts: 0, cluster: 0 }
   readonly topics: Owners
   readonly groups: Owners
+  /** The accounts that pay for the commands and retries of groups. */
+  readonly groupPayers: Pick<Owners, 'of' | 'exists'> = {
+    of: group => this.#guests.get(group) ?? this.groups.of(group),
+    exists: group => this.groups.exists(group)
+  }
   readonly ledger: Ledger
   readonly #disk: DiskShare
   readonly #broker: StorageHost
@@ -156,7 +161,7 @@ export class AccountStorage implements Meter {
     else this.#chargeCommand(this.#accountOf(payer) ?? '', bytes + size)
   }
 
-  /** Makes the account pay for the group's next commands, also if the group is not its own. */
+  /** Makes the account pay for the group's next writes, also if the group is not its own. */
   usesGroup({ name, isSuper }: AccountUsage, group: string): void {
     const owner = this.groups.of(group)
     if (owner === name || !this.groups.exists(group)) this.#guests.delete(group)
@@ -282,10 +287,10 @@ export class AccountStorage implements Meter {
   /** Returns who pays: the consumer for retries and dead letters, the sender for other copies. */
   #accountOf({ account, group, topic, properties }: Party): string | undefined {
     if (account) return account
-    if (group !== undefined) return this.#guests.get(group) ?? this.groups.of(group)
+    if (group !== undefined) return this.groupPayers.of(group)
     if (topic === undefined || properties === undefined) return this.ownerOfTopic(topic ?? '')
     const realTopic = this.#realTopicOf(topic, properties)
-    const owner = this.ownerOfTopic(realTopic)
+    const owner = ownerOfTopic({ topics: this.topics, groups: this.groupPayers }, realTopic)
     if (isGroupTopic(realTopic)) return owner
     return (
       this.#property(properties, SENT_FOR_NAME) ??
