@@ -45,3 +45,16 @@ t.test("an account's flood does not displace the latest ids of others", async t 
     [26, 29, 30, undefined, 530]
   )
 })
+
+t.test('nor do the floods of two accounts', async t => {
+  const sends = new RecentSends(256)
+  const add = (account: string, sequence: number) => {
+    const id = { producerId: 1, sequence }
+    bindSendId(id, account)
+    sends.add(id.producerId, id.sequence, sequence, 1)
+    return id
+  }
+  const id = add('bank', 7)
+  for (let at = 0; at < 20_000; at++) add(at % 5 === 0 ? 'mail' : 'shop', at)
+  t.equal(sends.find(id)?.physicalOffset, 7)
+})

@@ -66,7 +66,7 @@ export function encodeSendIds(sends: readonly (SendId & SendPosition)[]): Buffer
  * sequence number costs one lookup. The retry of a send that was evicted is stored again.
  *
  * A row that is evicted by an account with over twice as many moves to a reserve, so that a flood
- * displaces only its own ids.
+ * displaces only its own ids. The reserve does the same, because a second account may flood it.
  */
 export class RecentSends {
   readonly #capacity: number
@@ -78,10 +78,9 @@ export class RecentSends {
   /** PRODUCER and HIGHEST of the newest row. Sends arrive in runs, which need no lookup. */
   #newestProducer = -1
   #newestHighest = 0
-  /** Number of rows by share; null until an id is bound, and in a reserve. */
+  /** Number of rows by share; null until an id is bound. */
   #shares: Map<number, number> | null = null
   #reserve: RecentSends | null = null
-  #isReserve: boolean = false
 
   /** The default suffices for the sends that a leader has appended, but not applied. */
   constructor(capacity = SENDS_MAX / 4) {
@@ -90,7 +89,7 @@ export class RecentSends {
 
   /** Returns a buffer whose rows take at most this many bytes, or those of the pending sends. */
   static within(bytes: number): RecentSends {
-    const rows = Math.floor(bytes / (8 * COLUMNS * (1 + RESERVE_FRACTION)))
+    const rows = Math.floor((bytes * (1 - RESERVE_FRACTION)) / (8 * COLUMNS))
     return new RecentSends(Math.min(SENDS_MAX, Math.max(2 * PENDING_SENDS_MAX, rows)))
   }
 
@@ -159,7 +158,6 @@ export class RecentSends {
 
   /** Counts the row at this index for the share of a new id, and may move its old id aside. */
   #replaceShare(at: number, sequence: number): void {
-    if (this.#isReserve) return
     this.#shares ??= new Map()
     const shares = this.#shares
     const rows = this.#rows
@@ -175,7 +173,6 @@ export class RecentSends {
     else shares.set(oldShare, oldCount - 1)
     if (count <= 2 * oldCount) return
     this.#reserve ??= new RecentSends(Math.ceil(this.#capacity * RESERVE_FRACTION))
-    this.#reserve.#isReserve = true
     this.#reserve.add(
       rows[at + PRODUCER]!,
       rows[at + SEQUENCE]!,
