@@ -20,6 +20,7 @@ import {
   responseTo,
   YamlError
 } from '../../../protocol/index.ts'
+import { CLUSTER } from '../../../store/index.ts'
 import type { MetadataKind } from '../../core/clusterMetadata/index.ts'
 import type { Handle, HandlerResult, Handlers } from '../../core/handler.ts'
 import { type AccessControl, type AclChange, AclError } from '../../security/acl/index.ts'
@@ -78,10 +79,15 @@ function changeAccess(
     change.type === 'putWhiteAddresses'
       ? [WHITELIST, 'global']
       : [ACCOUNT, change.type === 'putAccount' ? change.account.accessKey : change.accessKey]
-  return clusterMetadata.changeWith(term, { kind, key, deletes }, commit => {
-    const isDone = deletes && !access.find(key) && clusterMetadata.isFromOtherGroup(kind, key)
-    return isDone ? Promise.resolve() : access.change(change, commit)
-  })
+  return clusterMetadata.changeWith(
+    term,
+    { kind, key, deletes },
+    commit => {
+      const isDone = deletes && !access.find(key) && clusterMetadata.isFromOtherGroup(kind, key)
+      return isDone ? Promise.resolve() : access.change(change, commit)
+    },
+    CLUSTER
+  )
 }
 
 /**

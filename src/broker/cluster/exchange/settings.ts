@@ -1,6 +1,6 @@
 import { reasonOf } from '../../../platform/index.ts'
 import { parsePropertiesFile, parseValue, ResponseCode, response } from '../../../protocol/index.ts'
-import { TEXT_VALUES, ValueMap } from '../../../store/index.ts'
+import { CLUSTER, TEXT_VALUES, ValueMap } from '../../../store/index.ts'
 import { isClusterKey, keySpec, needsSuperUser } from '../../config/index.ts'
 import { isNewer, valueKind } from '../../core/clusterMetadata/index.ts'
 import type { Feature } from '../../core/feature.ts'
@@ -70,7 +70,7 @@ export function clusterSettings(broker: ClusterContext): Feature {
         if (parsed !== null && 'problem' in parsed)
           return response(ResponseCode.SYSTEM_ERROR, parsed.problem)
         store.raft.expediteCommitNotices()
-        await clusterMetadata.change(broker.term, KIND, key, () => value)
+        await clusterMetadata.change(broker.term, KIND, key, () => value, CLUSTER)
         return response(ResponseCode.SUCCESS)
       }
     })

@@ -188,7 +188,7 @@ export class Placements {
       const key = placementKey(topic, name)
       const version = clusterMetadata.versionOf(PLACEMENT, key)?.version ?? 0
       const { value } = DELETIONS.put(key, version)
-      await clusterMetadata.change(this.#term, DELETION, key, () => value)
+      await clusterMetadata.change(this.#term, DELETION, key, () => value, CLUSTER)
     }
   }
 
@@ -340,7 +340,13 @@ export class Placements {
 
   #clear(kind: string, key: string): Promise<void> {
     const { clusterMetadata } = this.#broker
-    return clusterMetadata.record(this.#term, kind, key, old => (old === null ? undefined : null))
+    return clusterMetadata.record(
+      this.#term,
+      kind,
+      key,
+      old => (old === null ? undefined : null),
+      CLUSTER
+    )
   }
 }
 

@@ -155,13 +155,7 @@ export class ClusterMetadata {
   }
 
   /** Gives a key a new value and version, unless `change` returns undefined. */
-  record(
-    term: LeaderTerm,
-    kind: string,
-    key: string,
-    change: Change,
-    payer: Payer = CLUSTER
-  ): Promise<void> {
+  record(term: LeaderTerm, kind: string, key: string, change: Change, payer: Payer): Promise<void> {
     const of = this.kinds.get(kind)!
     return this.#mutex.run(`${kind} ${key}`, async () => {
       term.throwIfEnded()
@@ -177,7 +171,7 @@ export class ClusterMetadata {
     kind: string,
     key: string,
     change: Change,
-    payer: Payer = CLUSTER
+    payer: Payer
   ): Promise<void> {
     await this.record(term, kind, key, change, payer)
     await this.peers?.pushed()
@@ -188,7 +182,7 @@ export class ClusterMetadata {
     term: LeaderTerm,
     { kind, key, deletes }: { kind: string; key: string; deletes: boolean },
     write: (commit: Commit) => Promise<void>,
-    payer: Payer = CLUSTER
+    payer: Payer
   ): Promise<void> {
     await this.#mutex.run(`${kind} ${key}`, () =>
       write(this.#ownCommit(term, kind, key, deletes, payer))

@@ -13,7 +13,7 @@ import {
   type SignedValues
 } from '../../../protocol/index.ts'
 import type { Connection, RemotingServer } from '../../../remoting/index.ts'
-import { QuotaUsage, type QuotaUsageView } from '../../../store/index.ts'
+import { CLUSTER, QuotaUsage, type QuotaUsageView } from '../../../store/index.ts'
 import { type ClusterMetadata, type MetadataKind, valueKind } from '../clusterMetadata/index.ts'
 import type { LeaderTerm } from '../leaderTerm.ts'
 import type { FairLimit, FairLimits } from '../limits/index.ts'
@@ -128,11 +128,17 @@ export class Quotas {
    */
   change(account: string, change: (limits: QuotaLimits) => QuotaLimits): Promise<void> {
     const { store, term, clusterMetadata } = this.#broker
-    return clusterMetadata.change(term, KIND, account, () => {
-      const limits = change(QUOTAS.get(store.tables, account) ?? {})
-      const isEmpty = Object.values(limits).every(limit => limit === undefined)
-      return QUOTAS.put(account, isEmpty ? null : limits).value
-    })
+    return clusterMetadata.change(
+      term,
+      KIND,
+      account,
+      () => {
+        const limits = change(QUOTAS.get(store.tables, account) ?? {})
+        const isEmpty = Object.values(limits).every(limit => limit === undefined)
+        return QUOTAS.put(account, isEmpty ? null : limits).value
+      },
+      CLUSTER
+    )
   }
 
   get metadata(): MetadataKind[] {

@@ -205,7 +205,7 @@ export class AuthService implements Accounts {
       return userValue(user, password !== undefined && keepOldMs ? { password, untilMs } : null)
     }
     return this.#exclusively(term =>
-      this.#broker.clusterMetadata.record(term, USER, username, changed)
+      this.#broker.clusterMetadata.record(term, USER, username, changed, CLUSTER)
     )
   }
 
@@ -224,8 +224,8 @@ export class AuthService implements Accounts {
   deleteUser(username: string): Promise<void> {
     const { clusterMetadata } = this.#broker
     return this.#exclusively(async term => {
-      await clusterMetadata.record(term, USER, username, () => null)
-      await clusterMetadata.record(term, POLICY, subjectOf(username), () => null)
+      await clusterMetadata.record(term, USER, username, () => null, CLUSTER)
+      await clusterMetadata.record(term, POLICY, subjectOf(username), () => null, CLUSTER)
     })
   }
 
@@ -260,7 +260,7 @@ export class AuthService implements Accounts {
     return this.#exclusively(term => {
       const key = this.#subjectKey(subject)
       const changed = () => ACLS.put(key, change(key)).value
-      return this.#broker.clusterMetadata.record(term, POLICY, key, changed)
+      return this.#broker.clusterMetadata.record(term, POLICY, key, changed, CLUSTER)
     })
   }
 

@@ -31,7 +31,8 @@ async function fill(
       term,
       'consumeMode',
       `${topic.topicName}@G`,
-      () => '{"mode":"POP"}'
+      () => '{"mode":"POP"}',
+      CLUSTER
     )
   })
   registration.registerNow()

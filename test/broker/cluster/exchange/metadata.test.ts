@@ -267,7 +267,9 @@ t.test(
     for (const round of 'xy') {
       const names = Array.from({ length: 300 }, (_, i) => `${round}${i}`)
       await Promise.all(
-        names.map(name => a.clusterMetadata.record(a.term, 'consumerGroup', name, () => null))
+        names.map(name =>
+          a.clusterMetadata.record(a.term, 'consumerGroup', name, () => null, CLUSTER)
+        )
       )
       await c.pause(COMPARED_MS)
       counts.push([...a.clusterMetadata.keysOf('consumerGroup')].length)
@@ -357,7 +359,8 @@ t.test(
     const [, , last] = await Promise.all([c.start('a'), c.start('b'), c.start('c')])
     await c.run('createUser -c C -u former -p first -t Super')
     for (const name of 'abc') {
-      if (name === 'c') await last.clusterMetadata.record(last.term, 'user', 'former', () => null)
+      if (name === 'c')
+        await last.clusterMetadata.record(last.term, 'user', 'former', () => null, CLUSTER)
       const { disk } = c.machine(name).process!.platform
       await recordRestore(disk, '/store', { restoredIndex: 0, restoredMembers: 1 })
       await c.kill(name)

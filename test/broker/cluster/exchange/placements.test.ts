@@ -222,7 +222,7 @@ for (const fault of ['crash', 'partition', 'partition that it has not noticed'])
         const key = `${name}@b`
         const { version } = a.clusterMetadata.versionOf('placement', key)!
         const { value } = DELETIONS.put(key, version)
-        await a.clusterMetadata.record(a.term, 'topicDeletion', key, () => value)
+        await a.clusterMetadata.record(a.term, 'topicDeletion', key, () => value, CLUSTER)
       }
       if (fault === 'crash') b = await c.start('b')
       for (const [name, each] of Object.entries(properties))
