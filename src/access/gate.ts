@@ -143,17 +143,19 @@ export class AccessGate {
 
   #clientProblem(sender: Sender, need: AccessRequirement): string | null {
     const { client, code } = sender
-    if (client === undefined || !appliesToClient(need)) return null
+    if (client === undefined || !appliesToClient(need, client.isAccount)) return null
     const { name, host, isAccount } = client
     const { resource, actions } = need
-    const { words } = this.#o
+    const { words, accounts } = this.#o
     const account = this.account(name)
     // The codes of the server's access query, to which `authorizationWhitelist` applies.
     const queried = actions.includes('Pub') ? RequestCode.SEND_MESSAGE : RequestCode.PULL_MESSAGE
     if (!this.#requiresPolicy(queried) || this.#isWhitelisted(account, host.remoteHostBytes))
       return null
     if (!this.allows(sender, this.operating[0]!)) return null
-    if (account === undefined) return isAccount ? words.unknownSubject(name) : null
+    // A deletion must not lift the restrictions of a console user.
+    if (account === undefined)
+      return isAccount || accounts.hasExisted?.(name) ? words.unknownSubject(name) : null
     if (!account.enabled) return words.disabled(name)
     const decision = this.#decide(account, resource.type, resource.name, actions, host)
     if (decision.outcome === 'allow') return null

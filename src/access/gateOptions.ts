@@ -12,6 +12,8 @@ export interface Accounts {
    * undefined for an unknown name.
    */
   find(name: string): Account | undefined
+  /** Returns whether a user of this name is on record, even as deleted. */
+  hasExisted?(name: string): boolean
   /** Returns whether clients at this address need no account; 4.x only. */
   trusts(host: Buffer): boolean
   /** Calls the listener after each change of accounts, and possibly after other changes. */

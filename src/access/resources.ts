@@ -6,7 +6,8 @@ import {
   liteTopicOf,
   RETRY_PREFIX,
   retryTopic,
-  SUB
+  SUB,
+  TOOLS_GROUP
 } from '../protocol/index.ts'
 import type { AccessRequirement } from './model.ts'
 
@@ -70,9 +71,14 @@ export function groupOfDeadLetters(topic: string): string | null {
 /**
  * Returns whether the user for whom a server acts needs this permission too: those for messages.
  * Gateways own their groups and temporary destinations, whose names no policy can foresee.
+ * The console, whose users need no account, browses all topics with the group of tools.
  */
-export function appliesToClient({ resource: { type, name }, actions }: AccessRequirement): boolean {
+export function appliesToClient(
+  { resource: { type, name }, actions }: AccessRequirement,
+  isAccount: boolean
+): boolean {
   if (!isForMessages(actions)) return false
+  if (!isAccount) return type !== 'Group' || name !== TOOLS_GROUP
   return type === 'Group' ? !GATEWAY_GROUP.test(name) : name !== GatewayTopic.JMS
 }
 

@@ -7,11 +7,13 @@ import {
   encodeHost,
   GatewayHead,
   GatewayStored,
+  GatewayTopic,
   IS_ACCOUNT,
   ON_BEHALF_OF,
   RequestCode,
   ResponseCode,
-  Strictness
+  Strictness,
+  TOOLS_GROUP
 } from '../../src/protocol/index.ts'
 import { grant, makeTeams, UserClient, withUsers } from '../broker/security/teams.ts'
 import { startCluster } from '../client/cluster.ts'
@@ -101,4 +103,25 @@ t.test('a broker reports the checks in effect, not those after its next start', 
   broker.config.update([['authorizationEnabled', 'false']])
   const { extFields } = await server.invoke(RequestCode.CHECK_ACCESS, {})
   t.equal(extFields?.['strictness'], String(Strictness.FULL))
+})
+
+t.test("a console user browses its own topics, and not the gateways' topics", async t => {
+  const fields = {
+    ...{ consumerGroup: TOOLS_GROUP, queueId: 0, queueOffset: 0, maxMsgNums: 1, sysFlag: 4 },
+    ...{ suspendTimeoutMillis: 0, subscription: '*', subVersion: 0, commitOffset: 0 }
+  }
+  await server.put('Orders', 'm')
+  const browse = (topic: string) =>
+    codesFor(['shop', 'bank'], RequestCode.PULL_MESSAGE, { ...fields, topic }, false)
+  t.strictSame(await browse('Orders'), [SUCCESS, NO_PERMISSION])
+  for (const topic of [GatewayTopic.JMS, '%RETRY%JMS-Payments'])
+    t.strictSame(await browse(topic), [NO_PERMISSION, NO_PERMISSION], topic)
+})
+
+t.test('a console user gains nothing when its account is deleted', async t => {
+  const { offset } = await server.put('Orders', 'm')
+  await grant(broker, 'former')
+  await server.must(RequestCode.AUTH_DELETE_USER, { username: 'former' })
+  const codes = await codesFor(['former'], RequestCode.VIEW_MESSAGE_BY_ID, { offset }, false)
+  t.strictSame(codes, [NO_PERMISSION])
 })

@@ -135,6 +135,10 @@ export class AuthService implements Accounts {
     return account
   }
 
+  hasExisted(name: string): boolean {
+    return this.#broker.clusterMetadata.versionOf(USER, name) !== undefined
+  }
+
   trusts(): boolean {
     return false
   }
