@@ -125,3 +125,14 @@ t.test('a console user gains nothing when its account is deleted', async t => {
   const codes = await codesFor(['former'], RequestCode.VIEW_MESSAGE_BY_ID, { offset }, false)
   t.strictSame(codes, [NO_PERMISSION])
 })
+
+t.test('a user without the permission can only end its lite subscriptions', async t => {
+  const named = { [ON_BEHALF_OF]: 'bank', [IS_ACCOUNT]: 'true' }
+  const codeOf = async (action: string) => {
+    const change = { action, clientId: 'lite', group: 'shop', topic: 'Orders', liteTopicSet: ['a'] }
+    const body = Buffer.from(JSON.stringify({ subscriptionSet: [change] }))
+    return (await server.invoke(RequestCode.LITE_SUBSCRIPTION_CTL, named, body)).code
+  }
+  t.equal(await codeOf('PARTIAL_ADD'), NO_PERMISSION)
+  t.equal(await codeOf('COMPLETE_REMOVE'), SUCCESS)
+})

@@ -1,4 +1,4 @@
-import type { Sender } from '../../../access/index.ts'
+import { consumerNeeds, type Sender } from '../../../access/index.ts'
 import {
   isLiteTopicName,
   type LiteSubscription,
@@ -110,6 +110,9 @@ export class LiteSubscriptions {
       await this.remove(term, group, clientId)
       return null
     }
+    // Only the removal above may pass for a user who has lost the permission.
+    const denial = this.#broker.gate.clientRejection(sender, consumerNeeds(group, [topic]))
+    if (denial !== null) return denial
     const settings = this.#broker.groups.find(group)
     const lite = liteGroupOf(settings)
     if (action !== 'PARTIAL_REMOVE' && settings?.consumeEnable !== true)
