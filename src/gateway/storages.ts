@@ -247,11 +247,11 @@ export class GatewayStorages {
   }
 }
 
-/** Waits for servers that start together with the gateway, as under Kubernetes or Compose. */
 async function homesOf(backend: Backend, topic: string): Promise<GatewayHome> {
   return new GatewayHome(backend.actingFor(ITSELF), topic, await backend.nameServers.cluster())
 }
 
+/** Waits for servers that start together with the gateway, as under Kubernetes or Compose. */
 async function waitForHome(backend: Backend, topicName: string): Promise<string> {
   for (let polls = 0; ; polls++) {
     try {

@@ -4,7 +4,7 @@ import type { CommandContext } from '../../src/admin/cli/command.ts'
 import { findHome } from '../../src/admin/drain/gatewayState.ts'
 import { Admin } from '../../src/client/index.ts'
 import { Code } from '../../src/proxy/wire/index.ts'
-import { startCluster } from '../client/cluster.ts'
+import { startCluster, until } from '../client/cluster.ts'
 import { RpcClient, startProxy } from '../proxy/rpcClient.ts'
 import { CHECKS, keysOf, secretOf, twoTeams } from './twoTeams.ts'
 
@@ -60,4 +60,19 @@ t.test('a proxy serves nobody while its cluster is in doubt or absent', async t 
   t.not(await sendTo(await aliceAtNewProxy(), 'A'), Code.OK)
   t.not(await sendTo(await aliceAtNewProxy({ rocketMQClusterName: 'Absent' }), 'A'), Code.OK)
   t.equal(await sendTo(await aliceAtNewProxy({ rocketMQClusterName: 'C' }), 'A'), Code.OK)
+})
+
+t.test("the name in RocketMQ's stock file stands for the only cluster, if secured", async t => {
+  const settings = { ...account, rocketMQClusterName: 'DefaultCluster' }
+  t.not(await sendTo(await aliceAtNewProxy(settings), 'A'), Code.OK)
+  for (const checks of [CHECKS, {}]) {
+    const only = await startCluster(t, 1, checks)
+    const broker = await only.settled()
+    await until(() => checks !== CHECKS || broker.auth.user('boss') !== undefined)
+    await only.topic('A', 1)
+    const client = new RpcClient((await startProxy(t, only.nameServer, settings)).port, 'boss')
+    t.teardown(() => client.close())
+    client.sign('boss', secretOf('boss'))
+    t.equal((await sendTo(client, 'A')) === Code.OK, checks === CHECKS)
+  }
 })

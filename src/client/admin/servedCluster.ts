@@ -7,6 +7,8 @@ import { groupsIn, type Membership, readMembership } from './membership.ts'
 
 /** Shortest interval between two attempts to choose a cluster, ms. */
 const RETRY_MS = 1_000
+/** RocketMQ's stock rmq-proxy.json names it, whatever the brokers' cluster is called. */
+const STOCK_NAME = 'DefaultCluster'
 
 export interface ClusterChoice {
   /** The setting `rocketMQClusterName`. */
@@ -34,17 +36,18 @@ export function serveOneCluster(client: Requester, choice: ClusterChoice): void 
   const { platform, logger, outages } = client
   const { name, hasAccessControl } = choice
   if (!name && !hasAccessControl) return
-  let served = name && hasAccessControl ? name : null
+  let served: string | null = null
   const attempts = new TtlCache(platform.clock, RETRY_MS, async () => {
     const membership = await readMembership(client)
     if (!name) served = await choose(client, membership, choice)
     else if (membership.clusters.has(name)) served = name
+    else if (name === STOCK_NAME && hasAccessControl) served = await onlySecured(client, membership)
     if (served !== null) logger.info('Serving one cluster', { cluster: served })
   })
   client.nameServers.restrict(async () => {
     if (served === null) await attempts.get('')
     if (served !== null || !hasAccessControl) return served
-    const error = new ClientError('NO_LEADER', 'the cluster to serve is unknown')
+    const error = new ClientError('NO_LEADER', `the cluster ${name || 'to serve'} is unknown`)
     outages.failed(attempts, 'LMQ6130: No cluster is served: set rocketMQClusterName', error)
     throw error
   })
@@ -62,23 +65,36 @@ async function choose(
   if (former === undefined) return null
   const names = [...clusters.keys()].sort(compareText)
   if (names.length <= 1) return names[0] ?? null
-  const isSecuredAt = async (address: string): Promise<boolean> =>
-    (await strictnessAt(client, address)) > Strictness.OPEN
-  const stateOf = async (cluster: string): Promise<'secured' | 'open' | 'unknown'> => {
-    const groups = await Promise.all(
-      groupsIn(membership, cluster).map(({ addresses }) =>
-        Promise.any([...addresses.values()].map(isSecuredAt)).catch(() => null)
-      )
-    )
-    return groups.includes(true) ? 'secured' : groups.includes(null) ? 'unknown' : 'open'
-  }
   const hasFormer = former !== null && clusters.has(former)
-  if (hasFormer && (await stateOf(former)) === 'secured') return former
-  const states = await Promise.all(names.map(stateOf))
+  if (hasFormer && (await stateOf(client, membership, former)) === 'secured') return former
+  const states = await Promise.all(names.map(name => stateOf(client, membership, name)))
   const secured = names.filter((_, at) => states[at] === 'secured')
   if (hasFormer && states[names.indexOf(former)] !== 'open') return null
   if (secured.length === 0 && states.includes('unknown')) return null
   // Gateways record their home, so their choice among equals is the same after a restart.
   if (home !== undefined) return secured[0] ?? (hasFormer ? former : names[0]!)
   return secured.length === 1 ? secured[0]! : null
+}
+
+/** Resolves to the only cluster if it checks the client's account, else to null. */
+async function onlySecured(client: Requester, membership: Membership): Promise<string | null> {
+  const [only, second] = membership.clusters.keys()
+  if (only === undefined || second !== undefined) return null
+  return (await stateOf(client, membership, only)) === 'secured' ? only : null
+}
+
+/** Resolves to 'unknown' for a cluster that is down, or rejects the client's account. */
+async function stateOf(
+  client: Requester,
+  membership: Membership,
+  cluster: string
+): Promise<'secured' | 'open' | 'unknown'> {
+  const isSecuredAt = async (address: string): Promise<boolean> =>
+    (await strictnessAt(client, address)) > Strictness.OPEN
+  const groups = await Promise.all(
+    groupsIn(membership, cluster).map(({ addresses }) =>
+      Promise.any([...addresses.values()].map(isSecuredAt)).catch(() => null)
+    )
+  )
+  return groups.includes(true) ? 'secured' : groups.includes(null) ? 'unknown' : 'open'
 }
