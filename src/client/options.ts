@@ -80,6 +80,12 @@ export interface ClientOptions {
   heartbeatIntervalMs?: number
 }
 
+/** Options that only the console passes to its clients. */
+export interface ConsoleClientOptions extends ClientOptions {
+  /** Hides the other clusters of the name servers. */
+  onlyCluster?: string | undefined
+}
+
 /** `ClientOptions` with all defaults filled in. */
 export interface ResolvedOptions {
   readonly nameServers: readonly string[]
@@ -90,6 +96,7 @@ export interface ResolvedOptions {
   readonly user: string
   /** Whether named users must be accounts of the brokers, as those of a proxy or gateway. */
   readonly actsForAccounts?: boolean
+  readonly onlyCluster?: string | undefined
   /** Also passes warnings and errors to `onError`. */
   readonly logger: Logger
   /** The same without `onError`. */
@@ -110,7 +117,7 @@ export interface ResolvedOptions {
   readonly heartbeatIntervalMs: number
 }
 
-export function resolveOptions(options: ClientOptions): ResolvedOptions {
+export function resolveOptions(options: ConsoleClientOptions): ResolvedOptions {
   const { onError } = options
   if (onError !== undefined) checkFunction('onError', onError)
   const platform = options.platform ?? createRealPlatform(resolveTls(options.tls))
@@ -124,6 +131,7 @@ export function resolveOptions(options: ClientOptions): ResolvedOptions {
     platform,
     credentials: resolveCredentials(options),
     user: options.onBehalfOf ?? '',
+    onlyCluster: options.onlyCluster,
     logger: onError === undefined ? logger : notifyingLogger(logger, onError),
     quietLogger: logger,
     onError: onError ?? null,

@@ -33,7 +33,7 @@ export {
   sqlSubscription,
   tagSubscription
 } from './message/subscription.ts'
-export { type ResolvedOptions, resolveOptions } from './options.ts'
+export { type ConsoleClientOptions, type ResolvedOptions, resolveOptions } from './options.ts'
 export type { PopDelivery } from './pop/ackBatcher.ts'
 export { isNotInFlight, type Lease, type LeaseHolder, PopLeases } from './pop/popLeases.ts'
 export { batchAcksOf } from './read/acks.ts'

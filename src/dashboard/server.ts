@@ -1,5 +1,5 @@
 import { type AuditFiles, AuditTrail } from '../access/index.ts'
-import type { ClientOptions } from '../client/index.ts'
+import type { ConsoleClientOptions } from '../client/parts.ts'
 import {
   type Listener,
   type Logger,
@@ -22,7 +22,7 @@ const CONNECTIONS_MAX = 256
 
 export interface DashboardOptions {
   /** Options of the client, except `nameServers` and `platform`. */
-  readonly client: ClientOptions
+  readonly client: ConsoleClientOptions
   /** Name servers as `host:port;host:port`. Viewers choose if there are several entries. */
   readonly nameServers: readonly string[]
   readonly platform: Platform
@@ -91,7 +91,7 @@ export async function openDashboard(options: DashboardOptions): Promise<Listener
     proxies: options.proxies ?? [],
     prometheus: options.prometheus ?? null
   })
-  const { accessKey = '', secretKey = '' } = client
+  const { accessKey = '', secretKey = '', onlyCluster } = client
   const trail = new AuditTrail({
     platform,
     logger,
@@ -104,7 +104,7 @@ export async function openDashboard(options: DashboardOptions): Promise<Listener
     sources,
     runner: new Runner(
       platform,
-      accessKey === '' ? {} : { accessKey, secretKey },
+      accessKey === '' ? { onlyCluster } : { accessKey, secretKey, onlyCluster },
       audit,
       directory
     ),

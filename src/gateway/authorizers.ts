@@ -135,11 +135,8 @@ export class Authorizers {
 
   async #list(): Promise<void> {
     const membership = await new NameServerAdmin(this.#requester).membership()
-    const cluster = await this.#requester.nameServers.cluster()
     const listed = groupsIn(membership, null).filter(
-      data =>
-        data.cluster === (cluster ?? data.cluster) &&
-        (data.addresses.size > 0 || membership.records.get(data.brokerName)?.state !== 'empty')
+      data => data.addresses.size > 0 || membership.records.get(data.brokerName)?.state !== 'empty'
     )
     if (listed.every(({ addresses }) => addresses.size === 0))
       throw new ClientError('NO_LEADER', 'no broker of the cluster is registered')

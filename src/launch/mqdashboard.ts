@@ -82,6 +82,7 @@ await main(async () => {
       ? { accessKey, secretKey }
       : await readToolCredentials(commandIo(platform))
   const proxies = entries.get('rocketmq.config.proxyAddr') || undefined
+  const onlyCluster = entries.get('rocketmq.config.clusterName') || undefined
   const host = options.host ?? (entries.get('server.address') || HOST)
   const port = options.port ?? parsePort(entries.get('server.port') ?? String(PORT))
   recordSettingOrigin('server.port, or -p', port)
@@ -89,7 +90,7 @@ await main(async () => {
   const tls = tlsOfEnvironment()
   await serve({ clock, logging, logger, failureStatus: START_FAILED }, async () => {
     const dashboard = await openDashboard({
-      client: credentials,
+      client: { ...credentials, onlyCluster },
       nameServers,
       platform,
       tls: { ...tls, connects: tls.connects || entries.get('rocketmq.config.useTLS') === 'true' },

@@ -5,6 +5,7 @@ import { findHome } from '../../src/admin/drain/gatewayState.ts'
 import { Admin } from '../../src/client/index.ts'
 import { Code } from '../../src/proxy/wire/index.ts'
 import { startCluster, until } from '../client/cluster.ts'
+import { openConsole } from '../dashboard/console.ts'
 import { RpcClient, startProxy } from '../proxy/rpcClient.ts'
 import { CHECKS, keysOf, secretOf, twoTeams } from './twoTeams.ts'
 
@@ -52,6 +53,19 @@ t.test("a drain finds the gateways' home in the cluster of its group", async t =
     const { brokerName } = group.leader().config.values
     t.equal((await findHome(context, 'MQTT_GATEWAY', brokerName))?.brokerName, brokerName)
   }
+})
+
+t.test('a console that names its cluster neither shows nor changes another', async t => {
+  const site = await openConsole(t, namesrvAddr, {
+    client: { ...keysOf('boss'), onlyCluster: 'C' }
+  })
+  t.notMatch(JSON.stringify(await site.json('/cluster')), 'Alpha')
+  // Nearly every send would choose a queue of the open cluster.
+  await open.topic('B', 64)
+  const count = () => teams.cluster.leader().store.queues.maxOffset('B', 0)
+  const before = count()
+  t.equal((await site.post('sendMessage', { topic: 'B', body: 'm' })).status, 200)
+  await until(() => count() > before)
 })
 
 t.test('a proxy serves nobody while its cluster is in doubt or absent', async t => {

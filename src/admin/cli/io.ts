@@ -5,6 +5,8 @@ export interface ToolCredentials {
   accessKey?: string
   secretKey?: string
   onBehalfOf?: string
+  /** The cluster in which the console acts. */
+  onlyCluster?: string | undefined
 }
 
 /** Receives text for output. */

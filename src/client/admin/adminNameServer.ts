@@ -76,8 +76,15 @@ export class NameServerAdmin {
    * With `from`, queries exactly these name servers.
    * @internal
    */
-  membership(from?: readonly string[]): Promise<Membership> {
-    return readMembership(this.#instance, from)
+  async membership(from?: readonly string[]): Promise<Membership> {
+    const all = await readMembership(this.#instance, from)
+    const served = await this.#instance.nameServers.cluster()
+    if (served === null) return all
+    return {
+      clusters: new Map([...all.clusters].filter(([name]) => name === served)),
+      brokers: new Map([...all.brokers].filter(([, { cluster }]) => cluster === served)),
+      records: new Map([...all.records].filter(([, { cluster }]) => cluster === served))
+    }
   }
 
   /**

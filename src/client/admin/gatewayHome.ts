@@ -16,6 +16,7 @@ import {
 import { LEADER_WITHIN_MS, withFailoverRetries } from '../cluster/failoverRetries.ts'
 import { ITSELF, type Requester } from '../cluster/requester.ts'
 import { NameServerAdmin } from './adminNameServer.ts'
+import { readMembership } from './membership.ts'
 
 /** Namespace of the name servers' configuration with each gateway type's home group, by topic. */
 export const GATEWAY_HOMES = 'LEDGERMQ_GATEWAYS'
@@ -126,7 +127,7 @@ export class GatewayHome {
     if ((await nameServers.kv(GATEWAY_HOMES, qualified)) !== null) return qualified
     const first = await nameServers.kv(GATEWAY_HOMES, this.#topic)
     if (first === null) return this.#topic
-    const { brokers, records } = await nameServers.membership()
+    const { brokers, records } = await readMembership(this.#requester)
     const cluster = (brokers.get(first) ?? records.get(first))?.cluster ?? this.#cluster
     return cluster === this.#cluster ? this.#topic : qualified
   }

@@ -110,6 +110,8 @@ export class NameServers {
     this.#caller = caller
     this.#clock = options.platform.clock
     this.#current = options.platform.random.below(options.nameServers.length)
+    const { onlyCluster } = options
+    if (onlyCluster !== undefined) this.restrict(async () => onlyCluster)
   }
 
   /**
