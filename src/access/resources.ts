@@ -2,6 +2,7 @@ import {
   type Action,
   DLQ_PREFIX,
   dlqTopic,
+  GATEWAY_GROUP,
   GatewayTopic,
   liteTopicOf,
   RETRY_PREFIX,
@@ -12,7 +13,7 @@ import {
 import type { AccessRequirement } from './model.ts'
 
 /** Groups of JMS destinations and of MQTT's shared subscriptions, also in names of retry topics. */
-const GATEWAY_GROUP = /^JMS-|-[0-9a-f]{16}(_|$)/
+const DESTINATION_GROUP = /^JMS-|-[0-9a-f]{16}(_|$)/
 
 /**
  * Returns the permission required for a topic. Retry topics belong to their group, whose consumers
@@ -79,7 +80,8 @@ export function appliesToClient(
 ): boolean {
   if (!isForMessages(actions)) return false
   if (!isAccount) return type !== 'Group' || name !== TOOLS_GROUP
-  return type === 'Group' ? !GATEWAY_GROUP.test(name) : name !== GatewayTopic.JMS
+  if (type !== 'Group') return name !== GatewayTopic.JMS
+  return name !== GATEWAY_GROUP && !DESTINATION_GROUP.test(name)
 }
 
 export function isForMessages(actions: readonly Action[]): boolean {

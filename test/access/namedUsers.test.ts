@@ -5,6 +5,7 @@ import {
   type AuditEvent,
   encodeGatewayStore,
   encodeHost,
+  GATEWAY_GROUP,
   GatewayHead,
   GatewayStored,
   GatewayTopic,
@@ -105,14 +106,22 @@ t.test('a broker reports the checks in effect, not those after its next start', 
   t.equal(extFields?.['strictness'], String(Strictness.FULL))
 })
 
-t.test("a console user browses its own topics, and not the gateways' topics", async t => {
+function browsingCodes(topic: string, consumerGroup: string, isAccount: boolean) {
   const fields = {
-    ...{ consumerGroup: TOOLS_GROUP, queueId: 0, queueOffset: 0, maxMsgNums: 1, sysFlag: 4 },
+    ...{ topic, consumerGroup, queueId: 0, queueOffset: 0, maxMsgNums: 1, sysFlag: 4 },
     ...{ suspendTimeoutMillis: 0, subscription: '*', subVersion: 0, commitOffset: 0 }
   }
+  return codesFor(['shop', 'bank'], RequestCode.PULL_MESSAGE, fields, isAccount)
+}
+
+t.test('a JMS browser needs only the permission for its topic', async t => {
   await server.put('Orders', 'm')
-  const browse = (topic: string) =>
-    codesFor(['shop', 'bank'], RequestCode.PULL_MESSAGE, { ...fields, topic }, false)
+  t.strictSame(await browsingCodes('Orders', GATEWAY_GROUP, true), [SUCCESS, NO_PERMISSION])
+})
+
+t.test("a console user browses its own topics, and not the gateways' topics", async t => {
+  await server.put('Orders', 'm')
+  const browse = (topic: string) => browsingCodes(topic, TOOLS_GROUP, false)
   t.strictSame(await browse('Orders'), [SUCCESS, NO_PERMISSION])
   for (const topic of [GatewayTopic.JMS, '%RETRY%JMS-Payments'])
     t.strictSame(await browse(topic), [NO_PERMISSION, NO_PERMISSION], topic)
