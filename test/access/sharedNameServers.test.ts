@@ -68,6 +68,13 @@ t.test('a console that names its cluster neither shows nor changes another', asy
   await until(() => count() > before)
 })
 
+t.test("another team's dead letters do not break the console's list", async t => {
+  await teams.cluster.topic('%DLQ%GA', 1)
+  const site = await openConsole(t, namesrvAddr, { client: keysOf('boss'), users: 'bob=secret\n' })
+  const headers = { authorization: `Basic ${btoa('bob:secret')}` }
+  t.equal((await site.fetch('/api/dead-letters', { headers })).status, 200)
+})
+
 t.test('a proxy serves nobody while its cluster is in doubt or absent', async t => {
   const names = { brokerClusterName: 'Beta', brokerName: '1' }
   await (await startCluster(t, 1, { ...CHECKS, ...names, namesrvAddr })).settled()

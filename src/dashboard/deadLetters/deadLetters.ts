@@ -1,6 +1,7 @@
 import { z } from 'zod'
 import { resentMsOf } from '../../admin/index.ts'
 import { compareText, queueKey } from '../../client/index.ts'
+import { ITSELF } from '../../client/parts.ts'
 import { DLQ_PREFIX, dlqTopic, gapsOf } from '../../protocol/index.ts'
 import { messagesOf } from '../messages/messages.ts'
 import { type MessageRow, messageRow } from '../messages/search.ts'
@@ -40,7 +41,9 @@ export async function loadGroups(
       if (name.startsWith(DLQ_PREFIX)) groups.add(name.slice(DLQ_PREFIX.length))
   const found = [...groups].filter(group => matchesSearch(group, query)).sort(compareText)
   const part = paginate(found, query)
-  const rows = part.rows.map(async group => ({ group, ...(await countDeadLetters(source, group)) }))
+  // Every reader sees the counts, also of groups whose messages it may not read.
+  const shared = source.actingFor(ITSELF)
+  const rows = part.rows.map(async group => ({ group, ...(await countDeadLetters(shared, group)) }))
   return { ...part, rows: await Promise.all(rows) }
 }
 
