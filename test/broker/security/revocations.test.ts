@@ -160,3 +160,15 @@ t.test(
     t.strictSame(ended, ['poll', 'client'])
   })
 )
+
+t.test(
+  'an account that may only read the cluster cannot pose as a gateway',
+  withGroups(SECURED, async (t, c) => {
+    const broker = await c.start('a')
+    const ask = await withShop(c, broker)
+    await grant(broker, 'shop', ['Cluster:C'], ['Get'])
+    const poll = await ask(broker, { poller: 'forged' }, OWN_LANGUAGE, RequestCode.CHECK_ACCESS)
+    t.equal(poll.code, SUCCESS)
+    t.match(await c.run('confirmRevocations -c C'), `${broker.address} success`)
+  })
+)

@@ -169,12 +169,10 @@ export const accessAdminHandlers: Handlers<SecurityContext> = {
 export const checkAccess: Handlers<SecurityContext> = {
   CHECK_ACCESS(request, { connection }, broker) {
     const { header, body } = request
+    const sender = senderOf(request, connection)
     const client = parseHostText(header.client ?? '')
     if (client !== null) {
-      const denial = broker.gate.checkPermissions(
-        senderOf(request, connection),
-        broker.gate.operating
-      )
+      const denial = broker.gate.checkPermissions(sender, broker.gate.operating)
       if (denial !== null) return denial
       connection.actFor(client.address, client.port, false)
     }
@@ -182,7 +180,8 @@ export const checkAccess: Handlers<SecurityContext> = {
     const query = body !== null && body.length > 0 ? AccessQuery.decode(body) : null
     const respond = (rejection: RemotingCommand | null): RemotingCommand => {
       const { since = 0, poller: name, sequence = 0, epoch } = header
-      if (name !== undefined)
+      // Any other account could block a confirmation, or give one in the name of a gateway.
+      if (name !== undefined && broker.gate.allows(sender, broker.gate.operating[0]!))
         broker.accountChanges.recordPoll(connection, { name, sequence, epoch, since })
       const updates = broker.accountChanges.changesSince(since, broker.quotas.version)
       const usage = broker.quotas.of(query?.accessKey ?? '')
@@ -192,7 +191,7 @@ export const checkAccess: Handlers<SecurityContext> = {
           : usage && { quotas: JSON.stringify(usage.finiteLimits) }
       return responseTo(request, { ...fields, strictness: broker.gate.strictness }, updates)
     }
-    const rejection = query && rejectionOf(query, senderOf(request, connection), broker)
+    const rejection = query && rejectionOf(query, sender, broker)
     return rejection instanceof Promise ? rejection.then(respond) : respond(rejection)
   }
 }
