@@ -52,6 +52,6 @@ export const securityCodes: LogCodes = {
     summary:
       'This member has not been up to date with a leader for `accountsLeaseMillis`, or since its start, so it may have missed a revocation. It still responds to operators.',
     remedy:
-      'Find the cause with `mqadmin raftStatus`. To let it serve by its old accounts meanwhile, run `mqadmin updateBrokerConfig -b <address> -k accountsLeaseMillis -v 0`.'
+      'Find the cause with `mqadmin raftStatus`. To let it serve by its old accounts meanwhile, restart it with `accountsLeaseMillis=0`.'
   }
 }

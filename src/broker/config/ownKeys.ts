@@ -96,7 +96,7 @@ export const ownKeys = {
   ),
   accountsLeaseMillis: intKey(
     15_000,
-    'now',
+    'start',
     'With access control: how long a member or slave serves messages without contact to its leader, which may have revoked an account, ms. 0 means no limit.'
   ),
   raftTlsKeyPath: stringKey(

@@ -20,6 +20,7 @@ const SECURED = {
   initAuthenticationUser: JSON.stringify({ username: ADMIN, password: ADMIN }),
   innerClientAuthenticationCredentials: JSON.stringify({ accessKey: 'inner', secretKey: 'inner' })
 }
+const SLAVE = { brokerName: 'a', brokerId: '1', brokerRole: 'SLAVE' }
 const EXPIRED_MS = 20_000
 const { SUCCESS, SERVICE_NOT_AVAILABLE, NO_PERMISSION, PULL_RETRY_IMMEDIATELY } = ResponseCode
 
@@ -107,7 +108,7 @@ t.test(
   'a slave without its master serves only if the operator allows it, and other groups continue',
   withGroups(SECURED, async (t, c) => {
     const master = await c.start('a')
-    const slave = await c.start('b', { brokerName: 'a', brokerId: '1', brokerRole: 'SLAVE' })
+    const slave = await c.start('b', SLAVE)
     await c.until(() => slave.member.hasState())
     const ask = await withShop(c, master)
     const other = await c.start('c')
@@ -124,6 +125,11 @@ t.test(
     t.match(await c.run(`updateAcl ${policy} Sub`, 1), 'not confirmed by the broker group a')
     await c.run(`updateBrokerConfig -b ${slave.address} -k accountsLeaseMillis -v 0`)
     await c.pause(EXPIRED_MS)
+    t.match(await ask(slave), { code: SERVICE_NOT_AVAILABLE }, 'the operator may be revoked too')
+    await c.kill('b')
+    // Not awaited, because `start` waits for a leader.
+    void c.start('b', { ...SLAVE, accountsLeaseMillis: '0' })
+    await c.pause(2_000)
     t.match(await ask(slave), { code: SUCCESS })
     t.match(await ask(other), { code: ResponseCode.PULL_NOT_FOUND })
   })

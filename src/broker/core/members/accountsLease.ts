@@ -32,6 +32,8 @@ export class AccountsLease {
   #renewedMs = Number.NEGATIVE_INFINITY
   /** A commit index of the leader that is not applied yet, and when it was seen. */
   #awaited: { index: number; atMs: number } | null = null
+  /** Fixed at the start: a revoked operator could otherwise lift it at a partitioned member. */
+  #leaseMs = 0
   #startedMs = 0
   #resume: () => void = () => {}
   #timer: Timer | null = null
@@ -49,6 +51,7 @@ export class AccountsLease {
   }
 
   start(): void {
+    this.#leaseMs = this.#broker.config.values.accountsLeaseMillis
     this.#startedMs = this.#broker.platform.clock.monotonicMs()
     this.starting = new Promise(resolve => {
       this.#resume = resolve
@@ -68,12 +71,11 @@ export class AccountsLease {
   }
 
   #check(): void {
-    const { platform, config, gate, logger } = this.#broker
+    const { platform, gate, logger } = this.#broker
     const nowMs = platform.clock.monotonicMs()
     this.#renew(nowMs)
-    const leaseMs = config.values.accountsLeaseMillis
     const wasRejecting = this.isExpired && this.starting === null
-    this.isExpired = gate.isOn && leaseMs > 0 && nowMs - this.#renewedMs > leaseMs
+    this.isExpired = gate.isOn && this.#leaseMs > 0 && nowMs - this.#renewedMs > this.#leaseMs
     if (!this.isExpired || nowMs - this.#startedMs >= FIRST_WAIT_MS) {
       this.starting = null
       this.#resume()
