@@ -1,11 +1,14 @@
 // tier: thorough (simulates a cluster for each test)
 import t from 'tap'
-import type { Broker } from '../../../src/broker/index.ts'
+import { type Broker, memberKeyOf, relayKeysOf } from '../../../src/broker/index.ts'
 import { Admin } from '../../../src/client/index.ts'
 import { Engine, GrantedPermissions } from '../../../src/gateway/index.ts'
 import { silentLogger } from '../../../src/platform/index.ts'
 import {
+  challengeOf,
+  introductionRequest,
   LanguageCode,
+  membershipProof,
   OWN_LANGUAGE,
   RequestCode,
   ResponseCode,
@@ -176,5 +179,35 @@ t.test(
     const poll = await ask(broker, { poller: 'forged' }, OWN_LANGUAGE, RequestCode.CHECK_ACCESS)
     t.equal(poll.code, SUCCESS)
     t.match(await c.run('confirmRevocations -c C'), `${broker.address} success`)
+  })
+)
+
+t.test(
+  "a new members' key closes the relays that have proven only the old one",
+  withGroups({ ...SECURED, raftSecret: 'a secret of the members' }, async (t, c) => {
+    const broker = await c.start('a')
+    const { platform } = c.client
+    const { remoting } = new Admin({ nameServers: c.cluster.nameServerAddresses, platform }).caller
+    const client = { host: '203.0.113.7', port: 4000 }
+    const relay = async (relayKey: string) => {
+      const connection = remoting.open(broker.address)
+      const nonce = challengeOf(await connection.invoke(request(RequestCode.CHALLENGE), 1_000))
+      const proof = (key: string) => membershipProof(key, broker.address, nonce, client)
+      const proofs = introductionRequest(
+        proof(memberKeyOf(broker.secrets)),
+        client,
+        proof(relayKey)
+      )
+      const account = { accessKey: ADMIN, secretKey: ADMIN }
+      for (const each of [proofs, signed(request(RequestCode.GET_ALL_TOPIC_CONFIG), account)])
+        t.match(await connection.invoke(each, 1_000), { code: SUCCESS })
+      return connection
+    }
+    const [leaked, supervisor] = [await relay('guessed'), await relay(relayKeysOf(broker)[0]!)]
+    await c.pause(2_000)
+    t.equal(leaked.closed, false)
+    await c.run('renewMemberKey -c C')
+    await c.pause(EXPIRED_MS)
+    t.strictSame([leaked.closed, supervisor.closed], [true, false])
   })
 )

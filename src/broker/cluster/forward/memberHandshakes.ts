@@ -1,3 +1,4 @@
+import type { Timer } from '../../../platform/index.ts'
 import {
   isSameSecret,
   membershipProof,
@@ -11,9 +12,10 @@ import type { Connection } from '../../../remoting/index.ts'
 import { acceptedKeysOf, knownKeysOf, memberKeyOf } from '../../core/members/keys.ts'
 import type { ClusterContext } from '../context.ts'
 
-type Needs = Pick<ClusterContext, 'address' | 'config' | 'gate' | 'platform' | 'secrets'>
+type Needs = Pick<ClusterContext, 'address' | 'config' | 'gate' | 'platform' | 'secrets' | 'server'>
 
 const NONCE_BYTES = 16
+const RELAY_CHECK_MS = 1_000
 
 /** Authenticates the connections of other members with a challenge-response handshake. */
 export class MemberHandshakes {
@@ -22,9 +24,15 @@ export class MemberHandshakes {
   readonly #nonces = new WeakMap<Connection, string>()
   /** The key that each member's connection has proven. */
   readonly #members = new WeakMap<Connection, string>()
+  /** Each relayed connection has a test of whether its proofs hold, given the accepted keys. */
+  readonly #relays = new Map<Connection, (accepted: string[]) => boolean>()
+  #timer: Timer | null = null
 
   constructor(broker: Needs) {
     this.#broker = broker
+    broker.server.onClose(connection => {
+      if (this.#relays.delete(connection) && this.#relays.size === 0) this.#timer?.cancel()
+    })
   }
 
   /** Returns whether the other end of the connection is another member. */
@@ -52,13 +60,36 @@ export class MemberHandshakes {
     if (nonce === undefined) return null
     const { proof, relayProof, client } = parseIntroduction(request)
     const { address, secrets } = this.#broker
-    const proven = (keys: string[], text: string): string | undefined =>
-      keys.find(each => isSameSecret(text, membershipProof(each, address, nonce, client)))
+    const proven = (keys: string[], text: string): string =>
+      keys.find(each => isSameSecret(text, membershipProof(each, address, nonce, client))) ?? ''
     const key = proven(acceptedKeysOf(secrets), proof)
-    if (key === undefined) return proven(relayKeysOf(this.#broker), relayProof) ? client : null
-    if (client !== null) return client
-    this.#members.set(connection, key)
-    return 'member'
+    if (client === null) {
+      if (key === '') return null
+      this.#members.set(connection, key)
+      return 'member'
+    }
+    // A retired key is deleted when its broker is back, while requests may still be relayed.
+    const known = knownKeysOf(secrets)
+    const relayKey = proven(relayKeysOf(this.#broker, known), relayProof)
+    if (key === '' && relayKey === '') return null
+    this.#watch(
+      connection,
+      accepted => accepted.includes(key) || relayKeysOf(this.#broker, known).includes(relayKey)
+    )
+    return client
+  }
+
+  /** Closes a relay when its keys are revoked, because policies trust its claimed address. */
+  #watch(connection: Connection, isProven: (accepted: string[]) => boolean): void {
+    const { platform, secrets } = this.#broker
+    if (connection.closed) return
+    if (this.#relays.size === 0)
+      this.#timer = platform.clock.every(RELAY_CHECK_MS, () => {
+        const accepted = acceptedKeysOf(secrets)
+        for (const [relay, holds] of this.#relays)
+          if (!holds(accepted)) relay.close('its key was revoked')
+      })
+    this.#relays.set(connection, isProven)
   }
 }
 
@@ -68,12 +99,15 @@ export class MemberHandshakes {
  * so each is combined with a secret from the members' files. With access control and no such
  * secret, there are none.
  */
-export function relayKeysOf({ secrets, config, gate }: Needs): string[] {
+export function relayKeysOf(
+  { secrets, config, gate }: Needs,
+  memberKeys: readonly string[] = knownKeysOf(secrets)
+): string[] {
   const { raftSecret, raftPreviousSecret } = config.values
   const fromFiles = [...secrets.fileKeys, raftSecret, raftPreviousSecret].filter(
     secret => secret !== '' || !gate.isOn
   )
-  return knownKeysOf(secrets)
+  return memberKeys
     .filter(key => key !== '')
     .flatMap(key => fromFiles.map(secret => membershipProof(secret, 'relay', key, null)))
 }
