@@ -6,6 +6,7 @@ import net from 'node:net'
 import { type ConnectionOptions, connect as connectWithTls } from 'node:tls'
 import t, { type Test } from 'tap'
 import { SupervisorRelay } from '../../src/launch/supervisor/relay.ts'
+import { RelayMemory } from '../../src/launch/supervisor/relayMemory.ts'
 import {
   createRealPlatform,
   pause,
@@ -43,6 +44,8 @@ const POPS = [
   'TAKE_SLOTS'
 ] as const
 const ENFORCING: TlsSettings = { ...TLS_DEFAULTS, mode: 'enforcing', connects: true }
+const memory = new RelayMemory()
+const memoryBytes = 1_000_000
 const { clock } = createRealPlatform()
 
 /**
@@ -122,7 +125,8 @@ class Client {
       end = resolve
     })
     this.relay = new SupervisorRelay(accepted, {
-      fallbacks: () => ({ members, key: KEY, relayKey: '', tls: encryption.settings }),
+      memory,
+      fallbacks: () => ({ members, key: KEY, relayKey: '', tls: encryption.settings, memoryBytes }),
       encryption: async () => encryption,
       ended: () => end()
     })
@@ -489,4 +493,22 @@ t.test("the relay demands client certificates, and follows the broker's files", 
   const encrypted = { type: 'pkcs8', format: 'pem', cipher: 'aes256', passphrase: 'word' } as const
   writeFileSync(keyPath, createPrivateKey(renewed.key).export(encrypted))
   t.strictSame(await served(), [false, false, true])
+})
+
+t.test('the relay with the most incomplete or open requests is reset at the limit', async t => {
+  const { address } = await startMember(t)
+  const connect = (secure?: ConnectionOptions) => Client.connect(t, [address], TLS_DEFAULTS, secure)
+  const [served, incomplete, waiting] = [await connect(), await connect({}), await connect()]
+  const padding = 'x'.repeat(memoryBytes / 10)
+  served.send(RequestCode.PULL_MESSAGE, 1)
+  const start = Buffer.alloc(memoryBytes)
+  start.writeInt32BE(2 * memoryBytes)
+  incomplete.socket.write(start)
+  await incomplete.ended
+  for (let id = 0; id < 10; id++) waiting.send(RequestCode.PULL_MESSAGE, id, { padding })
+  await waiting.ended
+  for (let id = 2; id < 14; id++) {
+    served.send(RequestCode.HEART_BEAT, id, { padding })
+    t.match(await served.answer(), { opaque: id })
+  }
 })

@@ -6,6 +6,7 @@ import type {
   Timer,
   TlsSettings
 } from '../../platform/index.ts'
+import { inputLimit } from '../../remoting/index.ts'
 import { tlsOfEnvironment } from './environment.ts'
 
 /** Intervals for polling the group, ms: before the broker is ready for clients, and afterwards. */
@@ -49,7 +50,9 @@ function fallbackBrokersOf(broker: Broker, tls: TlsSettings): FallbackBrokers {
     .sort((a, b) => Number(b.id === leaderId) - Number(a.id === leaderId))
   const addresses = others.map(({ brokerAddress }) => brokerAddress).filter(text => text !== '')
   const [relayKey = ''] = relayKeysOf(broker)
-  return { members: addresses, key: memberKeyOf(secrets), relayKey, tls }
+  const { connections, input, output } = broker.platform.memory.shares
+  const memoryBytes = connections.limitBytes + inputLimit(input.limitBytes) + output.limitBytes
+  return { members: addresses, key: memberKeyOf(secrets), relayKey, tls, memoryBytes }
 }
 
 /**

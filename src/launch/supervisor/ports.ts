@@ -20,6 +20,7 @@ import { TLS_DEFAULTS } from '../../platform/tls/tls.ts'
 import { parseHostText } from '../../protocol/hosts.ts'
 import { KeptConnections } from './keptConnections.ts'
 import { loadProtocol, SupervisorRelay } from './relay.ts'
+import { RelayMemory } from './relayMemory.ts'
 
 const BACKLOG = 4096
 const NOTHING = Buffer.alloc(0)
@@ -52,9 +53,16 @@ export class Ports {
   readonly #relays = new Map<SupervisorRelay, HeldPort>()
   /** Connections that the broker has not accepted yet, by id. */
   readonly #handOffs = new Map<number, HandOff>()
+  readonly #memory = new RelayMemory()
   #kept: KeptConnections | null = null
   readonly #send: Send
-  #fallbacks: FallbackBrokers = { members: [], key: '', relayKey: '', tls: TLS_DEFAULTS }
+  #fallbacks: FallbackBrokers = {
+    members: [],
+    key: '',
+    relayKey: '',
+    tls: TLS_DEFAULTS,
+    memoryBytes: Number.POSITIVE_INFINITY
+  }
   #identity: SecureContextOptions | null = null
   #encryption: Promise<Encryption> | null = null
   /**
@@ -206,6 +214,7 @@ export class Ports {
     port.relayed.admit(client)
     if (client.destroyed) return
     const relay: SupervisorRelay = new SupervisorRelay(client, {
+      memory: this.#memory,
       fallbacks: () => this.#fallbacks,
       encryption: () => this.#loadEncryption(),
       ended: () => this.#relays.delete(relay)

@@ -17,6 +17,7 @@ import { parseHostText } from '../../protocol/hosts.ts'
 import { pullAgain } from '../../protocol/pullAgain.ts'
 import { memberRequests } from '../../protocol/requests/declarations/members.ts'
 import { ResponseCode } from '../../protocol/responseCodes.ts'
+import type { RelayMemory } from './relayMemory.ts'
 import { socketPair } from './socketPair.ts'
 
 /**
@@ -36,6 +37,9 @@ const SILENCE_MS = 30_000
  * heartbeats, and no multiple of the 5 s in which clients send other periodic requests.
  */
 const IDLE_MS = 13_000
+/** Rough memory of a relay, and of a pending request without its header. */
+const RELAY_BYTES = 32 * 1024
+const REQUEST_BYTES = 256
 /** Start of the header of the first frame from another supervisor. */
 const RELAY_HEADER_PREFIX = `{"code":${memberRequests.CHALLENGE.code},`
 /** First byte of a TLS handshake; no frame begins with it. */
@@ -48,6 +52,7 @@ const TLS_HANDSHAKE = 0x16
 export type HandOff = (client: net.Socket, received: Buffer, decrypted?: Endpoints) => void
 
 export interface RelayOwner {
+  readonly memory: RelayMemory
   fallbacks(): FallbackBrokers
   encryption(): Promise<Encryption>
   /** Called once, when the relay is finished. */
@@ -84,7 +89,8 @@ export class SupervisorRelay {
   readonly #requests = new FrameReader()
   readonly #responses = new FrameReader()
   /** Pending requests by `opaque`. */
-  readonly #pending = new Map<number, RemotingCommand>()
+  readonly #pending = new Map<number, RemotingCommand & { bytes: number }>()
+  #pendingBytes = 0
   /** Expiry times of those to which the member may never respond, the earliest first. */
   readonly #expiries = new Map<number, number>()
   /** A load balancer's header, or its beginning. The broker reads it again when it takes over. */
@@ -162,6 +168,7 @@ export class SupervisorRelay {
   async #acceptTls(hello: Buffer): Promise<void> {
     this.#plain.pause()
     this.#isBusy = true
+    this.#countMemory()
     const encryption = await this.#owner.encryption()
     this.#client = await encryption.accept(this.#plain, () => hello)
     this.#isBusy = false
@@ -322,6 +329,7 @@ export class SupervisorRelay {
     this.#responses.takeRest()
     this.#client.pause().removeAllListeners('data').removeAllListeners('drain')
     this.#pending.clear()
+    this.#pendingBytes = 0
     this.#expiries.clear()
     this.#isRelaying = false
     this.#isBusy = true
@@ -341,6 +349,7 @@ export class SupervisorRelay {
   /** Reads the client's next requests, unless they should go to the broker. */
   #resumeClient(): void {
     this.#client.resume()
+    this.#countMemory()
     this.#drain()
   }
 
@@ -368,12 +377,23 @@ export class SupervisorRelay {
       this.#isKept ||= language !== OWN_LANGUAGE && (effect === 'pulls' || effect === 'polls')
       this.#isBound ||= protocol.bindsClient(command)
       if ((flag & (CommandFlag.response | CommandFlag.oneway)) === 0) {
-        this.#pending.set(opaque, { ...response(code, null, extFields), opaque, language })
+        const bytes = REQUEST_BYTES + frame.header.length
+        this.#removePending(opaque)
+        this.#pendingBytes += bytes
+        this.#pending.set(opaque, { ...response(code, null, extFields), opaque, language, bytes })
         if (protocol.mayGetNoResponse({ code, language }))
           this.#expiries.set(opaque, performance.now() + SILENCE_MS)
       }
       if (this.#member?.write(bytesOf(frame)) === false) this.#client.pause()
     }
+    this.#countMemory()
+  }
+
+  #countMemory(): void {
+    if (this.#plain.destroyed) return
+    const inputBytes = this.#requests.pendingBytes + (this.#member?.writableLength ?? 0)
+    const bytes = RELAY_BYTES + inputBytes + this.#pendingBytes
+    this.#owner.memory.update(this.#reset, bytes, this.#owner.fallbacks().memoryBytes)
   }
 
   readonly #responded = (chunk: Buffer): void => {
@@ -387,10 +407,12 @@ export class SupervisorRelay {
       if (expiryMs > performance.now()) break
       this.#removePending(opaque)
     }
+    this.#countMemory()
     this.#drain()
   }
 
   #removePending(opaque: number): void {
+    this.#pendingBytes -= this.#pending.get(opaque)?.bytes ?? 0
     this.#pending.delete(opaque)
     this.#expiries.delete(opaque)
   }
@@ -443,7 +465,7 @@ export class SupervisorRelay {
       this.#requests.takeRest(),
       unread ?? Buffer.alloc(0)
     ])
-    this.#owner.ended()
+    this.#closed()
     handOff(client, received)
   }
 
@@ -463,6 +485,7 @@ export class SupervisorRelay {
 
   readonly #closed = (): void => {
     this.#disconnectMember()
+    this.#owner.memory.release(this.#reset)
     this.#owner.ended()
   }
 }

@@ -32,6 +32,8 @@ export interface FallbackBrokers {
   readonly relayKey: string
   /** The broker's settings, which also apply to the clients of its supervisor. */
   readonly tls: TlsSettings
+  /** Limit of the relayed connections and their requests. */
+  readonly memoryBytes: number
 }
 
 /** The addresses of a client's connection whose TLS ends in the supervisor. */
