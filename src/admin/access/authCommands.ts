@@ -225,6 +225,10 @@ const POLICY_OPTIONS = {
   sourceIp: value('i', 'only from these addresses, such as 10.0.0.0/8', nameList, [])
 }
 
+function ruleText(rule: Record<'actions' | 'sourceIps' | 'decision', unknown>): string {
+  return `${rule.actions} ${rule.sourceIps} ${rule.decision}`.toLowerCase()
+}
+
 /** Stores the policy. It revokes nothing if it allows resources that had no entry. */
 function putPolicy(
   context: CommandContext,
@@ -235,14 +239,20 @@ function putPolicy(
   const entries = resources.map(resource => ({ resource, actions, sourceIps, decision }))
   const names = resources.map(resource => resource.toLowerCase())
   let revokes = decision.toLowerCase() !== 'allow'
+  let isStored = false
+  const isReplaced = (old: ReturnType<typeof entriesOf>[number]): boolean => {
+    const isSame = ruleText(old) === ruleText({ actions, sourceIps, decision })
+    // The new entry can reach a later group before this command does.
+    return names.includes(old.resource.toLowerCase()) && !(isStored && isSame)
+  }
   const put = async (address: string): Promise<void> => {
     // An operator may lack the permission to read it.
     revokes ||= await context.admin.auth.acl(address, subject).then(
-      old =>
-        old !== null && entriesOf(old).some(each => names.includes(each.resource.toLowerCase())),
+      old => old !== null && entriesOf(old).some(isReplaced),
       () => true
     )
     await context.admin.auth[method](address, subject, { policies: [{ entries }] })
+    isStored = true
   }
   return applyToEachGroup(context, options, put, () => (revokes ? {} : null))
 }

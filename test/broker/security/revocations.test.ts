@@ -211,3 +211,17 @@ t.test(
     t.strictSame([leaked.closed, supervisor.closed], [true, false])
   })
 )
+
+t.test(
+  'a new permission for two groups succeeds while a slave is down',
+  withGroups(SECURED, async (t, c) => {
+    await grant(await c.start('a'), 'shop')
+    const slave = await c.start('b', SLAVE)
+    await c.until(() => slave.member.hasState())
+    const other = await c.start('c')
+    await c.kill('b')
+    const policy = 'createAcl -c C -s User:shop -r Topic:T -d Allow -a Pub,Sub'
+    t.match(await c.run(policy), `${other.address} success`)
+    t.match(await c.run(policy, 1), 'not confirmed', 'a repeated change may have revoked')
+  })
+)
