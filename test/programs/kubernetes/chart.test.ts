@@ -140,6 +140,20 @@ t.test(
   }
 )
 
+t.test(
+  'with accounts, each server that acts for users names its cluster',
+  needs('helm'),
+  async t => {
+    const chart = render(merged(EVERY_PART, { clusterName: 'Own', auth: { enabled: true } }))
+    for (const part of ['proxy', 'mqtt', 'amqp', 'console'])
+      t.match(
+        JSON.stringify(chart.get('Secret', `-${part}`)['stringData']),
+        /ClusterName\W+Own/i,
+        part
+      )
+  }
+)
+
 t.test('the prepare hook rejects invalid settings of each part', needs('helm'), async t => {
   const validate = async (values: Manifest): Promise<string> => {
     const secret = render(merged(EVERY_PART, values)).get('Secret', '-prepare')

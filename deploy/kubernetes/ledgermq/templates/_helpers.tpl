@@ -72,7 +72,8 @@ metadata:
 {{- /* rmq-proxy.json. Routes name the Service, because a pod's address is gone after a rollout. */}}
 {{- define "ledgermq.proxyConf" -}}
 {{- $service := printf "%s-proxy.%s.svc" (include "ledgermq.name" .) .Release.Namespace -}}
-{{- merge dict .Values.proxies.config (dict "proxyMode" "cluster" "remotingAccessAddr" $service) | toJson }}
+{{- $cluster := ternary (dict "rocketMQClusterName" .Values.clusterName) dict .Values.auth.enabled -}}
+{{- merge dict .Values.proxies.config $cluster (dict "proxyMode" "cluster" "remotingAccessAddr" $service) | toJson }}
 {{- end }}
 
 {{- /* Each name server by itself, because brokers register with all of them. */}}

@@ -8,7 +8,9 @@
 {{- $isConsole := eq $component "console" }}
 {{- $scaling := $own.autoscaling | default dict }}
 
-{{- $files := dict (printf "%s.conf" $component) $own.config }}
+{{- $clusterKey := ternary "rocketmq.config.clusterName" "rocketMQClusterName" $isConsole }}
+{{- $cluster := ternary (printf "%s=%s\n" $clusterKey $root.Values.clusterName) "" $auth.enabled }}
+{{- $files := dict (printf "%s.conf" $component) (print $cluster $own.config) }}
 {{- $accounts := ternary (list (ternary "TOOLS" "INNER" $isConsole)) list $auth.enabled }}
 {{- $mounts := list }}
 {{- $volumes := list }}
@@ -18,7 +20,7 @@
 {{- $files = dict "rmq-proxy.json" (include "ledgermq.proxyConf" $root) }}
 {{- with $own.serviceType }}{{ $service = merge $service (dict "type" .) }}{{ end }}
 {{- else if $isConsole }}
-{{- $files = dict "console.conf" (printf "rocketmq.config.loginRequired=%t\n%s" $own.login $own.config) }}
+{{- $files = dict "console.conf" (printf "rocketmq.config.loginRequired=%t\n%s%s" $own.login $cluster $own.config) }}
 {{- $mounts = list (dict "name" "data" "mountPath" "/home/rocketmq/rocketmq-console") }}
 {{- $volumes = list (ternary (dict "name" "data" "emptyDir" dict) (dict "name" "data" "persistentVolumeClaim" (dict "claimName" $name)) (empty $own.storage.size)) }}
 {{- if $own.existingSecret }}
