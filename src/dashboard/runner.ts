@@ -91,8 +91,7 @@ export class Runner {
     await record('started')
     const transcript: Transcript = { output: '', summary: '', firstResults: new Map() }
     try {
-      for (const { command, words } of lines)
-        await this.#run({ command, words: [...words, ...nameServers(scope)] }, user, transcript)
+      for (const line of lines) await this.#run(line, scope, user, transcript)
       await action.change?.(input, scope.source)
     } catch (error) {
       await record(reasonOf(error))
@@ -106,9 +105,15 @@ export class Runner {
     return { commands, output, summary, resultOf }
   }
 
-  async #run({ command, words }: CommandLine, user: string, transcript: Transcript): Promise<void> {
+  async #run(
+    { command, words }: CommandLine,
+    scope: Scope,
+    user: string,
+    transcript: Transcript
+  ): Promise<void> {
     const argv: string[] = []
-    for (const word of words) argv.push(await this.#argument(word))
+    for (const word of [...words, ...nameServers(scope)]) argv.push(await this.#argument(word))
+    const onlyCluster = (await scope.source.admin.requester.nameServers.cluster()) ?? undefined
     const problems: string[] = []
     const io = {
       stdout(text: string): void {
@@ -117,7 +122,7 @@ export class Runner {
       stderr: (text: string) => void problems.push(text),
       env: {},
       platform: this.#platform,
-      credentials: { ...this.#credentials, onBehalfOf: user }
+      credentials: { ...this.#credentials, onBehalfOf: user, onlyCluster }
     }
     const onResult = (result: unknown, text: string): void => {
       if (!transcript.firstResults.has(command)) transcript.firstResults.set(command, result)

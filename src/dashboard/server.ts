@@ -91,7 +91,7 @@ export async function openDashboard(options: DashboardOptions): Promise<Listener
     proxies: options.proxies ?? [],
     prometheus: options.prometheus ?? null
   })
-  const { accessKey = '', secretKey = '', onlyCluster } = client
+  const { accessKey = '', secretKey = '' } = client
   const trail = new AuditTrail({
     platform,
     logger,
@@ -104,7 +104,7 @@ export async function openDashboard(options: DashboardOptions): Promise<Listener
     sources,
     runner: new Runner(
       platform,
-      accessKey === '' ? { onlyCluster } : { accessKey, secretKey, onlyCluster },
+      accessKey === '' ? {} : { accessKey, secretKey },
       audit,
       directory
     ),

@@ -11,7 +11,7 @@ import {
   type SubscriptionGroupConfig,
   type TopicConfig
 } from '../client/index.ts'
-import { ITSELF, TtlCache } from '../client/parts.ts'
+import { type ConsoleClientOptions, ITSELF, serveOneCluster, TtlCache } from '../client/parts.ts'
 import { type Clock, withUptimeTimeout } from '../platform/index.ts'
 import type { OpenMessages } from '../protocol/index.ts'
 import type { Audit } from './audit.ts'
@@ -249,8 +249,10 @@ interface Cached {
   readonly open: TtlCache<OpenMessages | null>
 }
 
-function connect(options: ClientOptions, clock: Clock): Shared {
+function connect(options: ConsoleClientOptions, clock: Clock): Shared {
   const admin = new Admin(options)
+  if (options.accessKey)
+    serveOneCluster(admin.requester, { name: options.onlyCluster, hasAccessControl: true })
   return { admin, cached: cachedOf(admin, clock) }
 }
 

@@ -55,18 +55,19 @@ t.test("a drain finds the gateways' home in the cluster of its group", async t =
   }
 })
 
-t.test('a console that names its cluster neither shows nor changes another', async t => {
-  const site = await openConsole(t, namesrvAddr, {
-    client: { ...keysOf('boss'), onlyCluster: 'C' }
+for (const onlyCluster of ['C', undefined])
+  t.test(`a console neither shows nor changes another cluster; named: ${onlyCluster}`, async t => {
+    const site = await openConsole(t, namesrvAddr, {
+      client: { ...keysOf('boss'), onlyCluster }
+    })
+    t.notMatch(JSON.stringify(await site.json('/cluster')), 'Alpha')
+    // Nearly every send would choose a queue of the open cluster.
+    await open.topic('B', 64)
+    const count = () => teams.cluster.leader().store.queues.maxOffset('B', 0)
+    const before = count()
+    t.equal((await site.post('sendMessage', { topic: 'B', body: 'm' })).status, 200)
+    await until(() => count() > before)
   })
-  t.notMatch(JSON.stringify(await site.json('/cluster')), 'Alpha')
-  // Nearly every send would choose a queue of the open cluster.
-  await open.topic('B', 64)
-  const count = () => teams.cluster.leader().store.queues.maxOffset('B', 0)
-  const before = count()
-  t.equal((await site.post('sendMessage', { topic: 'B', body: 'm' })).status, 200)
-  await until(() => count() > before)
-})
 
 t.test("another team's dead letters do not break the console's list", async t => {
   await teams.cluster.topic('%DLQ%GA', 1)

@@ -172,9 +172,9 @@ export const gatewaysCodes: LogCodes = {
   LMQ6130: {
     level: 'warn',
     summary:
-      'A proxy or gateway with access control serves no clients, because it cannot determine its cluster.',
+      'A proxy, gateway or console with access control serves no clients, because it cannot determine its cluster.',
     remedy:
-      "Set `rocketMQClusterName` in its file. Otherwise check that its cluster is running and accepts the server's account."
+      "Set `rocketMQClusterName` in its file, or `rocketmq.config.clusterName` in the console's. Otherwise check that its cluster is running and accepts the server's account."
   },
   LMQ6201: {
     level: 'warn',

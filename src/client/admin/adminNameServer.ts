@@ -78,7 +78,7 @@ export class NameServerAdmin {
    */
   async membership(from?: readonly string[]): Promise<Membership> {
     const all = await readMembership(this.#instance, from)
-    const served = await this.#instance.nameServers.cluster()
+    const served = all.clusters.size === 0 ? null : await this.#instance.nameServers.cluster()
     if (served === null) return all
     return {
       clusters: new Map([...all.clusters].filter(([name]) => name === served)),

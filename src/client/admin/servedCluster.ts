@@ -1,4 +1,4 @@
-/** Confines a proxy or gateway to one of the clusters that share its name servers. */
+/** Confines a proxy, gateway or console to one of the clusters that share its name servers. */
 import { compareText, RequestCode, Strictness } from '../../protocol/index.ts'
 import type { Requester } from '../cluster/requester.ts'
 import { ClientError } from '../errors.ts'
@@ -48,7 +48,7 @@ export function serveOneCluster(client: Requester, choice: ClusterChoice): void 
     if (served === null) await attempts.get('')
     if (served !== null || !hasAccessControl) return served
     const error = new ClientError('NO_LEADER', `the cluster ${name || 'to serve'} is unknown`)
-    outages.failed(attempts, 'LMQ6130: No cluster is served: set rocketMQClusterName', error)
+    outages.failed(attempts, 'LMQ6130: No cluster is served: name it in the settings', error)
     throw error
   })
 }
