@@ -1,8 +1,8 @@
 import { nearestName } from '../../protocol/index.ts'
 import { badArgument } from '../errors.ts'
 
-/** The compiler ensures that no option is missing. Deprecated ones work, but are not suggested. */
-export type Names<Options> = Readonly<Record<keyof Options, true | 'deprecated'>>
+/** The compiler ensures that no option is missing. All work, but only `true` ones are suggested. */
+export type Names<Options> = Readonly<Record<keyof Options, true | 'deprecated' | 'internal'>>
 
 /** Option names of other libraries, and short forms. */
 const ALIASES: Readonly<Record<string, string>> = {
@@ -40,7 +40,7 @@ export function checkKnown(
   options: object
 ): void {
   for (const name in options) {
-    if (known[name] === true || known[name] === 'deprecated') continue
+    if (known[name] === true || typeof known[name] === 'string') continue
     if ((options as Record<string, unknown>)[name] === undefined) continue
     const prototype = Object.getPrototypeOf(options)
     // In every realm, the prototype of a plain object has no prototype itself.

@@ -1,6 +1,7 @@
 import type { AbortOptions } from '../admin/adminJobs.ts'
 import type { PendingOptions } from '../admin/jobStates.ts'
 import type { QueuedOptions } from '../admin/queuedJobs.ts'
+import type { ConsoleClientOptions } from '../options.ts'
 import type { ProgressOptions } from '../read/reports.ts'
 import type {
   ConnectOptions,
@@ -83,7 +84,7 @@ const WORKER: Names<Omit<ConsumeOptions, 'backoff'>> = {
 }
 const CONSUME: Names<ConsumeOptions> = { ...WORKER, backoff: true }
 const REPLY: Names<ResponseOptions> = { ...WORKER, replySchema: true }
-const CONNECT: Names<ConnectOptions> = {
+const CONNECT: Names<ConnectOptions & ConsoleClientOptions> = {
   nameServers: true,
   platform: true,
   tls: true,
@@ -91,6 +92,7 @@ const CONNECT: Names<ConnectOptions> = {
   secretKey: true,
   securityToken: true,
   onBehalfOf: true,
+  onlyCluster: 'internal',
   logger: true,
   onError: true,
   instanceName: true,
