@@ -1,4 +1,3 @@
-import type { X509Certificate } from 'node:crypto'
 import type { ConnectionRecord } from './sockets/connectionRecord.ts'
 import type { ReceiveBuffer } from './sockets/receiveBuffer.ts'
 import type { TlsSettings } from './tls/tls.ts'
@@ -32,8 +31,8 @@ export interface Socket {
   resume(): void
   /** Sends buffered data, then closes. */
   end(): void
-  /** Returns the peer's certificate, then its issuers; none without a full TLS handshake. */
-  peerCertificates?(): X509Certificate[]
+  /** Returns the peer's certificate, then its issuers, in DER; none without a full TLS handshake. */
+  peerCertificates?(): Buffer[]
   /** Closes at once. */
   destroy(error?: Error): void
   /**

@@ -1,5 +1,5 @@
 /** Probes a server's TLS. RocketMQ has its settings in Java's options, which no request reports. */
-import type { X509Certificate } from 'node:crypto'
+import { X509Certificate } from 'node:crypto'
 import { isTlsError, type Platform, TLS_DEFAULTS, type TlsSettings } from '../../platform/index.ts'
 import { encodeCommand, parseHostText, RequestCode, requestOf } from '../../protocol/index.ts'
 
@@ -74,7 +74,7 @@ function attempt(
     let chain: readonly X509Certificate[] = []
     let isServed = false
     socket.onConnect(() => {
-      chain = socket.peerCertificates?.() ?? []
+      chain = socket.peerCertificates?.().map(raw => new X509Certificate(raw)) ?? []
       socket.write([
         ...encodeCommand(requestOf(RequestCode.GET_MAX_OFFSET, { topic: TOPIC, queueId: 0 })),
         ...encodeCommand(requestOf(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: TOPIC }))

@@ -1,4 +1,3 @@
-import { X509Certificate } from 'node:crypto'
 import type net from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import { type Socket, unmapIpv4 } from '../network.ts'
@@ -82,13 +81,13 @@ export class RealSocket implements Socket {
     return sentBytesOf(this.#socket)
   }
 
-  peerCertificates(): X509Certificate[] {
+  peerCertificates(): Buffer[] {
     const chain = new Set<Buffer>()
     let next = (this.#socket as Partial<TLSSocket>).getPeerCertificate?.(true)
     // A root is its own issuer.
     for (; next?.raw !== undefined && !chain.has(next.raw); next = next.issuerCertificate)
       chain.add(next.raw)
-    return [...chain].map(raw => new X509Certificate(raw))
+    return [...chain]
   }
 
   onConnect(callback: () => void): void {
