@@ -1,6 +1,6 @@
 // tier: thorough (a long series of cases)
 /** Quotas and the audit trail at gateways, where clients race, fail over or reach a limit. */
-import { CLUSTER } from '../../src/store/index.ts'
+
 import type rhea from 'rhea'
 import t, { type Test } from 'tap'
 import { Descriptor, type Typed, types } from '../../src/amqp/library.ts'
@@ -19,6 +19,7 @@ import {
   RequestCode,
   ResponseCode
 } from '../../src/protocol/index.ts'
+import { CLUSTER } from '../../src/store/index.ts'
 import * as jms from '../amqp/amqpClient.ts'
 import { movedPlatform } from '../broker/helpers.ts'
 import { grant, makeTeams, secretOf, UserClient, withUsers } from '../broker/security/teams.ts'

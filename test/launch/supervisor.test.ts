@@ -14,6 +14,7 @@ import {
   request
 } from '../../src/protocol/index.ts'
 import { RemotingClient } from '../../src/remoting/index.ts'
+import { eventually } from '../broker/helpers.ts'
 import { freePort } from '../helpers/freePorts.ts'
 import { thorough } from '../helpers/needs.ts'
 import { BrokerGroup, TOPIC } from './brokerGroup.ts'
@@ -107,7 +108,8 @@ t.test('a single broker', async t => {
       )
     const roundTrip = (from: RemotingClient) =>
       from.invoke(address, request(RequestCode.GET_BROKER_RUNTIME_INFO), 60_000)
-    t.match(await store(), { code: 0 })
+    // A new broker creates TBW102 only after it has tried its name server.
+    await eventually(async () => (await store()).code === 0)
     const proxy = remotingClient(t)
     const naming = request(RequestCode.CHECK_ACCESS, { client: '203.0.113.7:4000' })
     t.match(await proxy.invoke(address, naming, 60_000), { code: 0 })
