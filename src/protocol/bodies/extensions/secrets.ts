@@ -2,13 +2,16 @@
 import { type Bean, type BeanOf, bean } from '../../json/bean.ts'
 import { boolean, integer, list, text } from '../../json/schema.ts'
 
-const PollerStatus = bean('PollerStatus', {
-  name: text(),
-  /** Number of its last poll here. The broker with the highest one knows its state. */
-  sequence: integer(),
-  /** Whether it has applied all changes of accounts that this member has. */
-  isCurrent: boolean()
-})
+const PollerStatus: Bean<{ name: string; sequence: number; isCurrent: boolean }> = bean(
+  'PollerStatus',
+  {
+    name: text(),
+    /** Number of its last poll here. The broker with the highest one knows its state. */
+    sequence: integer(),
+    /** Whether it has applied all changes of accounts that this member has. */
+    isCurrent: boolean()
+  }
+)
 
 const statusFields = {
   /** Ids of the keys in the member's `secretsKeyPath`, in its order. */
