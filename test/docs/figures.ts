@@ -100,7 +100,7 @@ function latencyTable(file: string): string {
 }
 
 function throughputTable(): string {
-  const rows = PEER_FILES.map(run).flatMap(({ rows }) =>
+  const rows = [...PEER_FILES, 'rocketmq5-tls'].map(run).flatMap(({ rows }) =>
     rows[0]!.systems.slice(1).flatMap(({ system }) =>
       rows
         .flatMap(({ load, systems }) => {
