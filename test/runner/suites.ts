@@ -337,7 +337,9 @@ const COMPATIBILITY: Suite[] = [
         30,
         '--only kill,kill-all,machine,machine-poll,quorum,disks,restart,quota --slack 30000'
       ),
-      night(10, '--only scaling'),
+      // A group that gets no sends after its election stalls the simple consumer for 20 s.
+      night(2, '--only kill --clients grpc --slack 10000'),
+      night(8, '--only scaling'),
       // A consumer that misses the crash stalls for about 30 s, which is more than the slack.
       night(30, '--plain --slack 17000'),
       night(4, '--plain --address haproxy --only kill-all,machine --clients java5'),
