@@ -31,7 +31,7 @@ export interface Socket {
   resume(): void
   /** Sends buffered data, then closes. */
   end(): void
-  /** Returns the peer's certificate, then its issuers, in DER; none without a full TLS handshake. */
+  /** Returns the peer's certificate chain in DER; empty without a full TLS handshake. */
   peerCertificates?(): Buffer[]
   /** Closes at once. */
   destroy(error?: Error): void
