@@ -106,7 +106,7 @@ export class FileIdentity implements TlsIdentity {
     const reads = [keyPath, certPath, verifiesPeer ? trustCertPath : null].map(async path =>
       path === null ? undefined : await readFile(path, 'utf8')
     )
-    // Of several errors, the first file's is then always the one that is reported.
+    // All reads settle first, so that the reported error does not depend on their timing.
     await Promise.allSettled(reads)
     const [key, cert, ca] = await Promise.all(reads)
     const options: SecureContextOptions = {}
