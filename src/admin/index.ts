@@ -32,7 +32,6 @@ export {
 export { discardDeadLetters } from './messages/discardCommand.ts'
 export * as jobCommands from './messages/jobCommands.ts'
 export { queryMsgById } from './messages/messageQueries.ts'
-export { messageTracks } from './messages/messageTrack.ts'
 export * as remedyCommands from './messages/remedyCommands.ts'
 export { resendDeadLetters } from './messages/resendCommand.ts'
 export { resentMsOf } from './messages/resolvedLetters.ts'

@@ -16,7 +16,6 @@ import { openApiOf } from './openApi.ts'
 import type { Data } from './page.ts'
 import { ACTIONS, DOWNLOADS, MORE_DATA, PAGES } from './pages.ts'
 import { queryOf, Responder } from './responder.ts'
-import { serveChanges, serveReads } from './rocketmq/routes.ts'
 import type { Runner } from './runner.ts'
 import { sendFile } from './sendFile.ts'
 import type { Sources } from './source.ts'
@@ -66,8 +65,6 @@ export function appOf(options: AppOptions): Hono<Env> {
   serveLogin(app, responder, viewers, logger)
   // Everything below needs a viewer.
   requireViewer(app, responder, viewers)
-  serveReads(app, logger)
-  serveChanges(app, runner, logger)
   servePages(app, responder, viewers)
   serveActions(app, responder, runner)
   serveErrors(app, responder, logger)

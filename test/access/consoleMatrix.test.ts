@@ -3,19 +3,15 @@ import t from 'tap'
 import { roleFor } from '../../src/dashboard/access/rules.ts'
 import { type AppOptions, appOf } from '../../src/dashboard/app.ts'
 import { ACTIONS, PAGES } from '../../src/dashboard/pages.ts'
-import { CHANGES } from '../../src/dashboard/rocketmq/routes.ts'
 import { startCluster } from '../client/cluster.ts'
 import { openConsole } from '../dashboard/console.ts'
 import { isDocumented } from './documented.ts'
 
-const OPEN = ['/login', '/logout', '/login/login.do', '/login/check.query']
+const OPEN = ['/login', '/logout']
 const routes = appOf({ assets: {}, basePath: '' } as AppOptions).routes.filter(
   ({ path }) => !path.endsWith('*') && !OPEN.includes(path)
 )
-const changes = new Set([
-  ...ACTIONS.flatMap(({ name }) => [`/actions/${name}`, `/api/actions/${name}`]),
-  ...Object.keys(CHANGES).map(path => `/${path}`)
-])
+const changes = new Set(ACTIONS.flatMap(({ name }) => [`/actions/${name}`, `/api/actions/${name}`]))
 
 t.test('every route of the console is a change, or has a rule for readers', async t => {
   const wrong = routes.filter(({ path }) => changes.has(path) !== (roleFor(path) === 'admin'))
@@ -27,7 +23,7 @@ t.test('every route of the console is a change, or has a rule for readers', asyn
     'consoleRules',
     `| in the console | needs |
 |---|---|
-| the pages ${list(PAGES.map(({ path }) => path))}; their data and files below \`/api\`; the addresses of RocketMQ's dashboard that only read | a reader |
+| the pages ${list(PAGES.map(({ path }) => path))}; their data and files below \`/api\` | a reader |
 | the actions ${list(ACTIONS.map(({ name }) => name))}; an export with passwords; everything else | an administrator |
 `
   )
@@ -42,16 +38,15 @@ t.test(
     const console = await openConsole(t, cluster.nameServer, { users, basePath: '/mq' })
     const wrong: string[] = []
     for (const user of ['', 'reader', 'admin'])
-      for (const { method: given, path } of routes) {
+      for (const { method, path } of routes) {
         // Page contents are tested elsewhere, and take time.
         if (user !== '' && !changes.has(path) && path !== '/') continue
-        const method = given === 'ALL' ? 'POST' : given
         const headers = user === '' ? {} : { authorization: `Basic ${btoa(`${user}:secret`)}` }
         // The API rejects empty fields; a form might not.
         if (user === 'admin' && method !== 'GET' && !path.startsWith('/api/')) continue
         const response = await console.fetch(path.replaceAll(/:\w+/g, 'x'), { method, headers })
+        await response.arrayBuffer()
         const isRejected =
-          (await response.text()).includes('"errMsg":"no permission"') ||
           [401, 403].includes(response.status) ||
           response.headers.get('location')?.startsWith('/mq/login') === true
         if (isRejected !== (user === '' || (user === 'reader' && changes.has(path))))

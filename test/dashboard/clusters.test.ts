@@ -41,12 +41,9 @@ t.test('a viewer changes between clusters', inBrowser(), async t => {
   const typo = await console.post('deleteTopic?nameServers=127.0.0.1:1', { topic: 'First' })
   t.equal(typo.status, 404, 'no other cluster instead')
 
-  // As RocketMQ's dashboard: for everybody.
-  const choice = new URLSearchParams({ nameSvrAddrList: two.nameServer })
-  const chosen = await console.fetch(`/ops/updateNameSvrAddr.do?${choice}`, { method: 'POST' })
-  t.match(await chosen.json(), { status: 0, data: true })
-  t.strictSame(await names(''), ['Second'])
   const servers = { servers: two.nameServer }
+  t.equal((await console.post('preferNameServers', servers)).status, 200)
+  t.strictSame(await names(''), ['Second'], 'the default applies to everybody')
   t.equal((await console.post('removeNameServers', servers)).status, 200)
   t.strictSame(await names(''), ['First'])
   t.equal((await console.post('removeNameServers', { servers: one.nameServer })).status, 409)
@@ -87,10 +84,7 @@ t.test(
     })
     const { port } = relay.address() as { port: number }
     const console = await openConsole(t, `127.0.0.1:${port}`)
-    const home = async (): Promise<unknown> => (await console.fetch('/ops/homePage.query')).json()
-    const change = async (path: string): Promise<unknown> =>
-      (await console.fetch(`/ops/${path}`, { method: 'POST' })).json()
-    t.match(await home(), { data: { useTLS: false, useVIPChannel: false } })
+    t.match(await console.json('/name-servers'), { usesTls: false })
     t.match(await console.json('/topics'), { rows: [{ name: 'First' }] })
     t.notOk(begun.includes(true))
 
@@ -101,14 +95,8 @@ t.test(
     t.match(await confirm(page, 'Switch TLS'), 'connects to name servers and brokers with TLS')
     t.match(await console.json('/topics'), { rows: [{ name: 'First' }] })
     t.ok(begun.length > 0 && !begun.includes(false), 'all new connections')
-    t.match(await home(), { data: { useTLS: true } })
-    t.match(await change('updateUseTLS.do?useTLS=false'), { status: 0, data: true })
-    t.match(await home(), { data: { useTLS: false } })
-
-    t.match(await change('updateIsVIPChannel.do?useVIPChannel=false'), { status: 0, data: true })
-    t.match(await change('updateIsVIPChannel.do?useVIPChannel=true'), {
-      status: -1,
-      errMsg: 'The console needs no VIP channel'
-    })
+    t.match(await console.json('/name-servers'), { usesTls: true })
+    t.equal((await console.post('switchTls', { on: false })).status, 200)
+    t.match(await console.json('/name-servers'), { usesTls: false })
   }
 )

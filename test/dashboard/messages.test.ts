@@ -129,35 +129,13 @@ t.test('messages are found, followed, consumed again, and brought back', inBrows
   t.equal(sheet.split('<row>').length - 1, 3)
   t.match(sheet, 'no price &lt;img')
 
-  // The same by the addresses of RocketMQ's dashboard, with the producer's id.
-  const { uniqueId: msgId } = await console.json<Message>(`/messages/${id}`)
-  const one = new URLSearchParams({ topic: 'Orders', consumerGroup: 'billing', msgId })
-  const method = 'POST'
-  const direct = await console.fetch(`/message/consumeMessageDirectly.do?${one}`, { method })
-  t.match(await direct.json(), { data: { consumeResult: 'CR_SUCCESS', remark: null } })
-  const resent = await console.fetch('/dlqMessage/batchResendDlqMessage.do', {
-    method,
-    headers: { 'content-type': 'application/json' },
-    body: JSON.stringify([{ consumerGroup: 'billing', msgId, topicName: 'Orders' }])
-  })
-  t.match(await resent.json(), { data: [{ msgId, consumeResult: 'CR_SUCCESS' }] })
-  await got.reach(5)
-  const file = await console.fetch(`/dlqMessage/exportDlqMessage.do?${one}`)
-  t.match(file.headers.get('content-disposition'), 'billing.xlsx')
-  const none = await console.fetch('/dlqMessage/exportDlqMessage.do?consumerGroup=billing&msgId=x')
-  t.match(await none.json(), { status: -1, errMsg: 'No message x' })
+  const direct = await console.post('consumeMessage', { id, group: 'billing', force: true })
+  t.match(await direct.json(), { output: 'CR_SUCCESS' })
+  await got.reach(4)
 
   // Clients gather traces for a moment.
   while ((await console.json<Message>(`/messages/${id}`)).traces.length < 2)
     await new Promise(resolve => setTimeout(resolve, 50))
-  const graph = await console.fetch(`/messageTrace/viewMessageTraceGraph.query?msgId=${msgId}`)
-  t.match(await graph.json(), {
-    data: {
-      producerNode: { keys: 'key-a', topic: 'Orders', traceNode: { msgType: 'Normal_Msg' } },
-      subscriptionNodeList: [{ subscriptionGroup: 'billing' }],
-      messageTraceViews: [{ msgId }]
-    }
-  })
   await page.goto(`${console.url}/messages/${id}`)
   await page.getByRole('link', { name: 'Search another trace topic' }).click()
   await t.resolves(page.locator('svg rect').nth(1).waitFor({ state: 'attached' }), 'a time line')

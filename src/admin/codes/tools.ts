@@ -61,10 +61,5 @@ export const toolsCodes: LogCodes = {
     level: 'warn',
     summary: 'The console could not sample the cluster, so its charts have a gap.',
     remedy: 'Check that the name servers and brokers are reachable from the console.'
-  },
-  LMQ8105: {
-    level: 'warn',
-    summary: "A request to the console's RocketMQ-compatible API failed.",
-    remedy: 'Check the logged reason; the caller received it too.'
   }
 }

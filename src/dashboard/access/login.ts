@@ -3,7 +3,6 @@ import { HTTPException } from 'hono/http-exception'
 import { matchedRoutes } from 'hono/route'
 import type { Logger } from '../../platform/index.ts'
 import type { Responder } from '../responder.ts'
-import { failure, NO_PERMISSION } from '../rocketmq/routes.ts'
 import { loginForm } from '../views/login.ts'
 import { DOWNLOAD_ROUTES, roleFor } from './rules.ts'
 import type { Env, Viewers } from './viewers.ts'
@@ -38,25 +37,6 @@ export function serveLogin(
   })
   const showLogin = (context: Context<Env>, status: 200 | 401 = 200): Promise<Response> =>
     responder.send(context, loginForm(responder.viewOf(context), status === 401), { status })
-
-  // The equivalent login for scripts written for RocketMQ's dashboard.
-  app.post('/login/login.do', bodyLimit(LOGIN_BYTES_MAX), async context => {
-    const input = new Map(
-      Object.entries({ ...context.req.query(), ...(await context.req.parseBody()) })
-    )
-    const name = String(input.get('username') ?? '')
-    if (!(await viewers.login(context, name, String(input.get('password') ?? ''))))
-      return context.json(failure('Bad username or password!'))
-    const data = { loginUserName: name, contextPath: basePath }
-    return context.json({ status: 0, data, errMsg: null })
-  })
-  app.get('/login/check.query', async context => {
-    const data = {
-      loginRequired: viewers.hasAccounts,
-      logined: (await viewers.of(context)) !== null
-    }
-    return context.json({ status: 0, data, errMsg: null })
-  })
 }
 
 /** Restricts all routes that are added later to viewers with the role that `roleFor` names. */
@@ -65,11 +45,9 @@ export function requireViewer(app: Hono<Env>, responder: Responder, viewers: Vie
   app.use(async (context, next) => {
     const viewer = await viewers.of(context)
     if (viewer === null) {
-      const isOfRocketMq = /\.(query\w*|do)$/.test(context.req.path)
-      if (responder.isApi(context) || isOfRocketMq) {
+      if (responder.isApi(context)) {
         context.header('www-authenticate', 'Basic realm="LedgerMQ"')
-        const error = { error: 'Log in, or send name and password' }
-        return context.json(isOfRocketMq ? failure('user not login') : error, 401)
+        return context.json({ error: 'Log in, or send name and password' }, 401)
       }
       const { pathname, search } = new URL(context.req.url)
       return context.redirect(
@@ -94,7 +72,6 @@ export function requireViewer(app: Hono<Env>, responder: Responder, viewers: Vie
     const role = route === undefined ? ofUnknown : roleFor(route.path.slice(basePath.length) || '/')
     if (role === 'reader' || context.get('viewer').role === 'admin') return next()
     viewers.recordDenial(context)
-    if (context.req.path.endsWith('.do')) return context.json(NO_PERMISSION)
     return responder.reject(
       context,
       403,

@@ -1,13 +1,10 @@
 import { DOWNLOADS, MORE_DATA, PAGES } from '../pages.ts'
-import { EXPORTS } from '../rocketmq/messageEndpoints.ts'
-import { READS } from '../rocketmq/routes.ts'
 import type { Role } from './accounts.ts'
 
 /** Routes that change nothing and show no secret. */
 const READER_ROUTES: ReadonlySet<string> = new Set([
   ...PAGES.map(({ path }) => path),
   ...[...PAGES, ...MORE_DATA, ...DOWNLOADS].map(({ path }) => apiPathOf(path)),
-  ...[...Object.keys(READS), ...EXPORTS].map(path => `/${path}`),
   '/api/export',
   '/api/openapi.json'
 ])
@@ -15,7 +12,6 @@ const READER_ROUTES: ReadonlySet<string> = new Set([
 /** Routes that return files, which the audit trail records. */
 export const DOWNLOAD_ROUTES: readonly string[] = [
   ...DOWNLOADS.map(({ path }) => apiPathOf(path)),
-  ...EXPORTS.map(path => `/${path}`),
   '/api/export'
 ]
 

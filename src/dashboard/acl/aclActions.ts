@@ -30,7 +30,7 @@ const choices = async (source: ClusterSource): Promise<{ place: readonly string[
 })
 const next = (): string => '/acl'
 
-export const createUser = action({
+const createUser = action({
   name: 'createUser',
   title: 'Create user',
   fields: z.object({
@@ -73,7 +73,7 @@ function passwordEffect(
   return isRevoked ? [translate('Clients that use the old password are rejected.')] : []
 }
 
-export const changeUser = action({
+const changeUser = action({
   name: 'changeUser',
   title: 'Change user',
   fields: z.object({
@@ -127,7 +127,7 @@ export const changeUser = action({
   next
 })
 
-export const deleteUser = action({
+const deleteUser = action({
   name: 'deleteUser',
   title: 'Delete user',
   fields: z.object({ user, place: locationField }),
@@ -174,7 +174,7 @@ const policyFields = z.object({
 })
 type PolicyFields = z.output<typeof policyFields>
 
-export const createPolicy = action({
+const createPolicy = action({
   name: 'createPolicy',
   title: 'Create policy',
   fields: policyFields,
@@ -193,7 +193,7 @@ export const createPolicy = action({
   next
 })
 
-export const changePolicy = action({
+const changePolicy = action({
   name: 'changePolicy',
   title: 'Change policy',
   fields: policyFields,
@@ -218,7 +218,7 @@ export const changePolicy = action({
   next
 })
 
-export const deletePolicy = action({
+const deletePolicy = action({
   name: 'deletePolicy',
   title: 'Delete policy',
   fields: z.object({ user, place: locationField, resource }),

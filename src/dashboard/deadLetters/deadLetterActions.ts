@@ -57,7 +57,7 @@ async function namesOf({ group, ids = [] }: Selection, { source }: Scope) {
 
 const next = ({ group }: Selection): string => `/dead-letters/${encodeURIComponent(group)}`
 
-export const resendDeadLetters = action({
+const resendDeadLetters = action({
   name: 'resendDeadLetters',
   title: 'Resend dead letters',
   fields,

@@ -36,26 +36,11 @@ export function exportDeadLetters(source: ClusterSource, query: PageQuery): File
   const ids = query.of('ids')
   const rows =
     ids === '' ? rowsByQuery(source, group, query) : rowsByIds(source, group, ids.split(','))
-  return fileOf(group, rows)
+  return { name: `${group}.xlsx`, type: SHEET_TYPE, parts: sheetFile(Object.keys(COLUMNS), rows) }
 }
 
-/** Creates an Excel file with the columns of `rowOf`. */
-export function fileOf(name: string, rows: AsyncIterable<readonly string[]>): FileContent {
-  return {
-    name: `${name}.xlsx`,
-    type: SHEET_TYPE,
-    parts: sheetFile(Object.keys(COLUMNS), rows)
-  }
-}
-
-export function rowOf(deadLetter: ReceivedMessage, reader: BodyReader): string[] {
+function rowOf(deadLetter: ReceivedMessage, reader: BodyReader): string[] {
   return Object.values(COLUMNS).map(cell => cell(deadLetter, reader))
-}
-
-/** Returns the row of a dead letter that cannot be found. */
-export function missingRow(msgId: string, exception: string): string[] {
-  const known: Readonly<Record<string, string>> = { msgId, exception }
-  return Object.keys(COLUMNS).map(name => known[name] ?? '')
 }
 
 async function* rowsByQuery(

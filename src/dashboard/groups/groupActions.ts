@@ -43,7 +43,7 @@ const groupFields = z.object({
 })
 type Settings = Omit<z.output<typeof groupFields>, 'group' | 'place'>
 
-export const [createGroup, changeGroup] = settingsActions<Settings, LocatedGroup>({
+const [createGroup, changeGroup] = settingsActions<Settings, LocatedGroup>({
   field: 'group',
   fields: groupFields,
   create: { name: 'createGroup', title: 'Create group' },
@@ -87,7 +87,7 @@ export const [createGroup, changeGroup] = settingsActions<Settings, LocatedGroup
   pathOf: group => groupPath({ group })
 })
 
-export const deleteGroup = action({
+const deleteGroup = action({
   name: 'deleteGroup',
   title: 'Delete group',
   fields: z.object({ group }),
@@ -117,7 +117,7 @@ export const deleteGroup = action({
   next: () => '/groups'
 })
 
-export const resetOffset = action({
+const resetOffset = action({
   name: 'resetOffset',
   title: 'Reset offset',
   fields: z.object({
@@ -136,7 +136,7 @@ export const resetOffset = action({
   next: groupPath
 })
 
-export const skipBacklog = action({
+const skipBacklog = action({
   name: 'skipBacklog',
   title: 'Skip backlog',
   fields: z.object({ group, topic }),

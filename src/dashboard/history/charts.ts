@@ -20,7 +20,7 @@ export const TIME_FIELDS = {
 }
 
 /** Returns the time that the fields `span` and `day` select, by default the last hour. */
-export function spanOf(query: PageQuery, nowMs: number): { fromMs: number; toMs: number } {
+function spanOf(query: PageQuery, nowMs: number): { fromMs: number; toMs: number } {
   // Without an offset, the time is local.
   const dayMs = new Date(`${query.of('day')}T00:00`).getTime()
   if (!Number.isNaN(dayMs)) return { fromMs: dayMs, toMs: Math.min(nowMs, dayMs + DAY_MS) }

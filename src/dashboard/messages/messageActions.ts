@@ -12,7 +12,7 @@ import { loadMessageStates } from './remedyActions.ts'
 /** Consuming a message directly does not end these states, so it would be delivered once more. */
 const OPEN_STATES: readonly State[] = ['dead', 'held', 'retry', 'rateLimited', 'delayed']
 
-export const consumeMessage = action({
+const consumeMessage = action({
   name: 'consumeMessage',
   title: 'Consume again',
   fields: z.object({
@@ -56,7 +56,7 @@ export const consumeMessage = action({
 })
 
 /** Returns the consumer's response to `consumeMessage`. */
-export function consumerResult(resultOf: ResultOf) {
+function consumerResult(resultOf: ResultOf) {
   const result = resultOf(queryMsgById)
   if (result.type !== 'consumed') throw new Error('no consumer received the message')
   const { type: _, ...response } = result

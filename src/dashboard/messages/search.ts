@@ -325,7 +325,7 @@ async function between<T>(
 }
 
 /** Yields the messages of a queue from one offset to another, which is not included. */
-export async function* messagesIn(
+async function* messagesIn(
   { admin }: ClusterSource,
   queue: MessageQueue,
   from: number,

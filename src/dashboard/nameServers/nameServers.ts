@@ -110,7 +110,7 @@ function isAddress(text: string): boolean {
   }
 }
 
-export const addNameServers = action({
+const addNameServers = action({
   name: 'addNameServers',
   title: 'Add name servers',
   fields: z.object({ servers }),
@@ -122,7 +122,7 @@ export const addNameServers = action({
   next: () => '/name-servers'
 })
 
-export const removeNameServers = action({
+const removeNameServers = action({
   name: 'removeNameServers',
   title: 'Remove name servers',
   fields: z.object({ servers }),
@@ -135,7 +135,7 @@ export const removeNameServers = action({
   next: () => '/name-servers'
 })
 
-export const preferNameServers = action({
+const preferNameServers = action({
   name: 'preferNameServers',
   title: 'Change the default',
   fields: z.object({ servers }),
@@ -148,7 +148,7 @@ export const preferNameServers = action({
   next: () => '/name-servers'
 })
 
-export const switchTls = action({
+const switchTls = action({
   name: 'switchTls',
   title: 'Switch TLS',
   fields: z.object({ on: labelled(z.boolean(), 'TLS') }),

@@ -389,7 +389,6 @@ export const CHINESE = {
   'Message {0}': '消息 {0}',
   'No message {0}': '消息 {0} 不存在',
   'No messages found.': '没有找到消息。',
-  'These messages are too large in total: request fewer': '消息总量过大，请减少查询数量',
   Older: '更早的消息',
   Stored: '存储时间',
   Sent: '发送时间',
@@ -446,7 +445,6 @@ export const CHINESE = {
   'VIP channel': 'VIP 通道',
   'not needed: the console uses the same ports as other clients':
     '无需开启：控制台与其他客户端使用相同的端口',
-  'The console needs no VIP channel': '控制台无需 VIP 通道',
   'Switch TLS': '切换 TLS',
   'The console connects to name servers and brokers with TLS, until it restarts.':
     '控制台重启前，将使用 TLS 连接 NameServer 和 Broker。',

@@ -27,13 +27,13 @@ type Access = keyof typeof ACCESS
 const ACCESSES = Object.keys(ACCESS) as [Access, ...Access[]]
 
 /** Returns the field `access` for a permission of a topic. */
-export function accessOf(perm: number): Access {
+function accessOf(perm: number): Access {
   const bits = perm & (TopicPerm.read | TopicPerm.write)
   return ACCESSES.find(access => ACCESS[access] === bits) ?? 'no access'
 }
 
 /** Values of `message.type` for topics of users. */
-export const TYPES = [...MESSAGE_TYPE_NAMES, 'MIXED'] as const
+const TYPES = [...MESSAGE_TYPE_NAMES, 'MIXED'] as const
 
 const topic = nameField('Topic')
 
@@ -52,7 +52,7 @@ const topicFields = z.object({
 })
 type Settings = Omit<z.output<typeof topicFields>, 'topic' | 'place'>
 
-export const [createTopic, changeTopic] = settingsActions<Settings, LocatedTopic>({
+const [createTopic, changeTopic] = settingsActions<Settings, LocatedTopic>({
   field: 'topic',
   fields: topicFields,
   create: { name: 'createTopic', title: 'Create topic' },
@@ -102,7 +102,7 @@ export const [createTopic, changeTopic] = settingsActions<Settings, LocatedTopic
   pathOf: topic => topicPath({ topic })
 })
 
-export const deleteTopic = action({
+const deleteTopic = action({
   name: 'deleteTopic',
   title: 'Delete topic',
   fields: z.object({ topic }),
@@ -137,7 +137,7 @@ export const deleteTopic = action({
 
 const BODY_MAX = 4 * 1024 * 1024
 
-export const sendMessage = action({
+const sendMessage = action({
   name: 'sendMessage',
   title: 'Send a message',
   fields: z.object({
