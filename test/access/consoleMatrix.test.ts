@@ -38,9 +38,10 @@ t.test(
     const console = await openConsole(t, cluster.nameServer, { users, basePath: '/mq' })
     const wrong: string[] = []
     for (const user of ['', 'reader', 'admin'])
-      for (const { method, path } of routes) {
+      for (const { method: given, path } of routes) {
         // Page contents are tested elsewhere, and take time.
         if (user !== '' && !changes.has(path) && path !== '/') continue
+        const method = given === 'ALL' ? 'POST' : given
         const headers = user === '' ? {} : { authorization: `Basic ${btoa(`${user}:secret`)}` }
         // The API rejects empty fields; a form might not.
         if (user === 'admin' && method !== 'GET' && !path.startsWith('/api/')) continue
