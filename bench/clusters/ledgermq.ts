@@ -7,6 +7,7 @@ import { run } from '../../src/launch/fastTry/commands.ts'
 import { parsePortOffset, readLayout } from '../../src/launch/fastTry/layout.ts'
 import { Processes } from '../../src/launch/fastTry/processes.ts'
 import type { FastTrySession } from '../../src/launch/fastTry/session.ts'
+import { MEMORY_VARIABLE } from '../../src/launch/startup/memory.ts'
 import { createRealPlatform, writeMemberCertificates } from '../../src/platform/index.ts'
 import { LOADS, type Load, type Space, type Timing } from '../harness/options.ts'
 import { rested } from '../harness/processes.ts'
@@ -65,6 +66,8 @@ export interface Variant {
   readonly security?: Security
   /** Another built checkout. */
   readonly checkout?: string
+  /** The memory budget of each server. Default: the machine's memory. */
+  readonly memoryMib?: number
 }
 
 /**
@@ -76,6 +79,7 @@ export class LedgerMq implements System {
   readonly space: Space
   readonly security: Security
   readonly #checkout: string
+  readonly #memoryMib: number | undefined
   #root: string
   readonly #position: number
   /** Lines that the brokers' configuration has besides. */
@@ -87,10 +91,11 @@ export class LedgerMq implements System {
     space: Space,
     position: keyof typeof POSITIONS | number = space,
     settings: readonly string[] = [],
-    { security = 'open', checkout }: Variant = {}
+    { security = 'open', checkout, memoryMib }: Variant = {}
   ) {
     this.security = security
     this.#root = this.#checkout = resolve(checkout ?? '.')
+    this.#memoryMib = memoryMib
     this.space = space
     this.#position = typeof position === 'number' ? position : POSITIONS[position]
     this.#settings = [
@@ -117,13 +122,16 @@ export class LedgerMq implements System {
       mqadmin: async () => 0
     }
     await run(this.#session, 'clean', null)
-    const options = process.env['JAVA_OPT_EXT'] ?? ''
+    // The servers inherit the variables of this process.
+    const { env } = process
+    process.env = { ...env }
+    if (this.#memoryMib !== undefined) process.env[MEMORY_VARIABLE] = String(this.#memoryMib)
     if (this.security === 'tls') {
       await writeMemberCertificates(platform.disk, this.#root, ['n0', 'n1', 'n2'], false)
-      process.env['JAVA_OPT_EXT'] = `${options} -Dtls.enable=true`
+      process.env['JAVA_OPT_EXT'] = `${env['JAVA_OPT_EXT'] ?? ''} -Dtls.enable=true`
     }
     await run(this.#session, 'start', null).finally(() => {
-      process.env['JAVA_OPT_EXT'] = options
+      process.env = env
     })
     if (this.security !== 'open') await this.#createUser()
     await this.createTopics(LOADS.map(({ topic }) => topic))

@@ -1,8 +1,9 @@
 import { execFileSync } from 'node:child_process'
 import os from 'node:os'
 import process from 'node:process'
+import { memoryLimitOf } from '../../test/programs/production/definition.ts'
 import { Floor } from '../clusters/floor.ts'
-import { LedgerMq, POSITIONS } from '../clusters/ledgermq.ts'
+import { LedgerMq, POSITIONS, type Variant } from '../clusters/ledgermq.ts'
 import { LOADS, type Load, type Options, type PeerName, type RowName } from '../harness/options.ts'
 import { alternate } from '../harness/rounds.ts'
 import { measurePairs, measureRow, start, startPeers, stop, warmUp } from '../harness/running.ts'
@@ -125,10 +126,10 @@ async function manyServices(options: Options, result: Result): Promise<void> {
 /** Rows that compare all systems, and rows that need the same LedgerMQ cluster. */
 async function besidePeers(options: Options, result: Result): Promise<void> {
   const asked = (row: RowName): boolean => options.rows.includes(row)
-  const security = options.peers.includes('rocketmq5-tls') ? 'tls' : 'open'
-  const ours = options.spaces.map(
-    space => new LedgerMq(space, space, options.settings, { security })
-  )
+  const variant: Variant = options.peers.includes('rocketmq5-tls')
+    ? { security: 'tls', memoryMib: memoryLimitOf('brokers') / 2 ** 20 }
+    : {}
+  const ours = options.spaces.map(space => new LedgerMq(space, space, options.settings, variant))
   const floors = options.floor ? options.spaces.map(space => new Floor(space)) : []
   const variants = variantsOf(options)
   for (const system of [...ours, ...variants, ...floors]) await start(system)
