@@ -11,7 +11,7 @@ import type { Saved } from './results.ts'
 import { serviceMedian, shapeName } from './serviceFigures.ts'
 
 const WIDTH = 900
-const HEIGHT = 300
+const HEIGHT = 316
 const [OUR_COLOR, PEER_COLOR] = ['#1f6feb', '#8a929c']
 const AXIS_WIDTH = 70
 
@@ -37,6 +37,8 @@ const series = runs.flatMap(({ services = [] }, panel) =>
   }))
 )
 const text = `From producer to consumer: ${shapeName(shape)}, three replicas, all on two cores`
+const commit = /commit \w+/.exec(runs[0].machine)![0]
+const subtext = `One group without TLS or accounts, LedgerMQ at ${commit}`
 const axis = { nameLocation: 'middle', axisLabel: { color: '#333' } } as const
 const max = 50 * Math.ceil(Math.max(...series.flatMap(({ data }) => data)) / 50)
 
@@ -44,18 +46,18 @@ const svg = draw(
   {
     animation: false,
     backgroundColor: '#fff',
-    title: { text, left: 'center', top: 6, textStyle: { fontSize: 14 } },
+    title: { text, subtext, itemGap: 4, left: 'center', top: 6, textStyle: { fontSize: 14 } },
     legend: runs.map((_, panel) => ({
       data: series.filter(each => each.xAxisIndex === panel).map(({ name }) => name),
       orient: 'vertical',
       left: panel * panelWidth + AXIS_WIDTH,
-      top: 32,
+      top: 48,
       itemGap: 4
     })),
     grid: runs.map((_, panel) => ({
       left: panel * panelWidth + AXIS_WIDTH,
       width: panelWidth - AXIS_WIDTH - 20,
-      top: 80,
+      top: 96,
       bottom: 46
     })),
     xAxis: runs.map((_, gridIndex) => ({

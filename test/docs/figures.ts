@@ -128,6 +128,10 @@ function nodeTable(): string {
   return table(['Node.js', ...columns], rows)
 }
 
+function commitOf(file: string): string {
+  return /commit (\w+)/.exec(run(file).machine)![1]!
+}
+
 function nodeOf(file: string): string {
   return /Node v(\d+\.\d+)/.exec(run(file).machine)![1]!
 }
@@ -242,8 +246,10 @@ function ratesBesidePeers(): number[] {
 }
 
 const FIGURES: Readonly<Record<string, () => string>> = {
-  commit: () => /commit (\w+)/.exec(run('rocketmq5').machine)![1]!,
+  commit: () => commitOf('rocketmq5'),
   node: () => nodeOf('rocketmq5'),
+  securedCommit: () => commitOf('rocketmq5-tls'),
+  securedNode: () => nodeOf('rocketmq5-tls'),
   cpuVendor: () => /× (\w+)/.exec(run('rocketmq5').machine)![1]!,
   cpuFamily: () => /× \S+ (\w+)/.exec(run('rocketmq5').machine)![1]!,
   javaRatio: () => ratioOf('rocketmq5', 'java'),
@@ -273,6 +279,7 @@ const PHRASES: Readonly<Record<string, readonly string[]>> = {
   'bench/README.md': [
     'commit {commit} with Node.js {node} ',
     'two cores of an {cpuVendor} {cpuFamily},',
+    'ran on commit {securedCommit}, with Node.js {securedNode}.',
     'ranged from {rateMin} to {rateMax} messages',
     'our leader used {javaMemory} MiB, and that of RocketMQ 5.5.1 {javaPeerMemory} MiB'
   ],
