@@ -1,5 +1,5 @@
 // tier: thorough (takes seconds)
-import { readdirSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { isDeepStrictEqual } from 'node:util'
 import t, { type Test } from 'tap'
 import { changedSettings, recordChanged } from '../../src/migration/live/state.ts'
@@ -56,6 +56,24 @@ t.test('the check writes the files of a group, and changes nothing', async t => 
   t.match(await attempt(...line, '10.0.0.1,10.0.0.2'), { status: 1, text })
   t.equal(readdirSync(directory).length, 3)
   t.notOk(group.leader.asked.includes(RequestCode.UPDATE_BROKER_CONFIG))
+})
+
+t.test("the new group does not inherit RocketMQ's deletion of unconsumed messages", async t => {
+  const master = await RocketMqMaster.start(t, 'master-4.9.7.tgz')
+  const check = async (isForcible: boolean, count: number) => {
+    master.settings.set('cleanFileForciblyEnable', String(isForcible))
+    master.settings.set('maxTransferCountOnMessageInDisk', String(count))
+    const directory = newDirectory()
+    const line = ['-b', master.address, '-o', directory, '-m', '10.0.0.1,10.0.0.2']
+    const { text } = await attempt('migrate', 'check', ...line)
+    return { text, file: readFileSync(`${directory}/broker-n0.conf`, 'utf8') }
+  }
+  const stock = await check(true, 8)
+  t.notMatch(stock.file, /cleanFileForciblyEnable|maxTransferCountOnMessageInDisk/)
+  t.match(stock.text, /WARNING: RocketMQ has cleanFileForciblyEnable=true/)
+  const chosen = await check(false, 16)
+  t.match(chosen.file, 'cleanFileForciblyEnable=false')
+  t.match(chosen.file, 'maxTransferCountOnMessageInDisk=16')
 })
 
 t.test('a DLedger group that rejects the account is reported as such', async t => {

@@ -12,6 +12,8 @@ const HEAD = '# Written by mqadmin migrate check'
 /** Keys that describe a machine, a role or RocketMQ's way of storing. */
 const NOT_INHERITED =
   /^(rocketmqHome|brokerIP\d|brokerId|brokerRole|brokerPermission|brokerConfigPath|configBlackList|listenPort|bindAddress|ha[A-Z].*|storePath.*|dLeger.*|enableDLegerCommitLog|enableControllerMode|preferredLeaderId|inSyncReplicas|slaveReadEnable|flushDiskType|mappedFileSize.*|metricsPromExporter.*|innerClientAuthenticationCredentials)$/
+/** RocketMQ also reports the defaults that nobody has chosen. These would override better ones. */
+const REPLACED_DEFAULTS = ['cleanFileForciblyEnable=true', 'maxTransferCountOnMessageInDisk=8']
 
 /** A member of the new group. */
 export interface NewMember {
@@ -42,6 +44,7 @@ export function inheritedSettings(settings: ReadonlyMap<string, string>): [strin
   return [...settings].flatMap(([key, raw]): [string, string][] => {
     const spec = keySpec(key)
     const value = raw.trim()
+    if (REPLACED_DEFAULTS.includes(`${key}=${value}`)) return []
     const hasEffect = spec !== undefined && spec.effect !== 'none' && spec.effect !== 'missing'
     const isInherited = hasEffect && !NOT_INHERITED.test(key)
     return isInherited && value !== '' && value !== String(spec.default) ? [[key, value]] : []
