@@ -5,6 +5,8 @@
 #   bench/measure.sh [NAME ...]   with the recommended Node.js on the PATH; names select files of bench/results
 #   NODE_20=DIRECTORY             the directory of Node.js 20's program, for the file node20
 set -eu
+# shellcheck source=bin/help.sh
+. "$(dirname "$0")/../bin/help.sh" && help_or_version "$@"
 cd "$(dirname "$0")/.."
 names="${*:-rocketmq5 rocketmq5-async rocketmq5-tls rocketmq jobs kinds node20 nats kafka}"
 

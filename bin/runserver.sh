@@ -1,6 +1,7 @@
 #!/bin/sh
 # Runs one of LedgerMQ's programs: runserver.sh PROGRAM [ARGUMENT ...]
-# PROGRAM is a file of build/launch without its ending, or as in start scripts for RocketMQ: options for Java and a class.
+# PROGRAM is a name such as mqbroker or mqnamesrv: a file of build/launch without its ending.
+# As in start scripts for RocketMQ, it can also be options for Java and a class. runbroker.sh does the same.
 set -eu
 
 here="$(cd "$(dirname "$(readlink -f "$0")")" && pwd)"
@@ -13,11 +14,14 @@ export LEDGERMQ_HOME="$root"
 if [ -x "$root/node/bin/node" ]; then PATH="$root/node/bin:$PATH"; fi
 # shellcheck source=bin/need-node.sh
 . "$here/need-node.sh"
+# shellcheck source=bin/help.sh
+. "$here/help.sh"
 
 # tools.sh: classes that are none of our programs are examples, which tools.js has.
 examples=
 if [ "${1:-}" = tools ]; then examples=tools && shift; fi
 while case "${1:-}" in -*) true ;; *) false ;; esac; do
+  help_or_version "$1"
   # Some of them are settings for TLS.
   export JAVA_OPT_EXT="${JAVA_OPT_EXT:-} $1"
   shift
@@ -38,10 +42,9 @@ case "${1:-}" in
     ;;
 esac
 shift
-if [ "${1:-}" = --version ]; then
-  sed -n 's/^  "version": "\(.*\)",*$/LedgerMQ \1/p' "$root/package.json"
-  exit
-fi
+# After a command of mqadmin, it may be a value, such as the body of a message.
+if [ "$name" = mqadmin ]; then arguments="${1:-}"; else arguments="$*"; fi
+case " $arguments " in *' --version '*) help_or_version --version ;; esac
 if [ ! -d "$root/build/launch" ]; then
   echo "LedgerMQ is not built yet: run \"$root/scripts/build.sh\" first." >&2
   exit 1

@@ -5,6 +5,8 @@
 #   --quick    bundles the programs and the packages
 #   --all      checks the types, and writes the declaration files
 set -eu
+# shellcheck source=bin/help.sh
+. "$(dirname "$0")/../bin/help.sh" && help_or_version "$@"
 cd "$(dirname "$0")/.."
 
 say() { echo "$@" >&2; }

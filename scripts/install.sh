@@ -8,6 +8,8 @@
 # --remove, which removes the services and the program. With DESTDIR=FOLDER, the files are installed below that
 # folder and no user is created, which is useful for building packages.
 set -eu
+# shellcheck source=bin/help.sh
+. "$(dirname "$0")/../bin/help.sh" && help_or_version "$@"
 # The service user must be able to read the program, regardless of root's umask.
 umask 022
 # The installed script is run through a symbolic link.

@@ -5,6 +5,8 @@
 # NAME is seaweedfs, minio, garage or rclone. Each has the bucket "history".
 # KEYS is in SeaweedFS's format. A program that is not on the PATH is installed from conda-forge.
 set -eu
+# shellcheck source=bin/help.sh
+. "$(dirname "$0")/../bin/help.sh" && help_or_version "$@"
 cache="${XDG_CACHE_HOME:-$HOME/.cache}/ledgermq/tools"
 
 # find_program PACKAGE: prints the path of its program.
@@ -36,7 +38,7 @@ case "${1:-}" in
     ;;
   seaweedfs | minio | garage | rclone) [ $# = 3 ] || exit 2 ;;
   *)
-    sed -n '2,6s/^# //p' "$0" >&2
+    (help_or_version --help) >&2
     exit 2
     ;;
 esac

@@ -8,6 +8,8 @@
 #   scripts/suite.sh --schedule commit|night|release [--resume] [--list] [--only NAME,NAME]
 #                                         runs the steps of a schedule; .ci/run also installs what they need
 set -eu
+# shellcheck source=bin/help.sh
+. "$(dirname "$0")/../bin/help.sh" && help_or_version "${1:-}"
 cd "$(dirname "$0")/.."
 scripts/build.sh --quick
 if [ "${1:-}" = --schedule ]; then

@@ -2,6 +2,8 @@
 # Compiles, then runs the named tests: scripts/test-one.sh test/broker/consume/pop.test.ts …
 # Types are not checked here, which would take longer than most tests: "npm run check" does that.
 set -eu
+# shellcheck source=bin/help.sh
+. "$(dirname "$0")/../bin/help.sh" && help_or_version "$@"
 cd "$(dirname "$0")/.."
 if [ $# = 0 ]; then
   echo "Name at least one test file: scripts/test-one.sh test/protocol/frames.test.ts" >&2

@@ -6,11 +6,12 @@
 # TEST_MEMORY=FOLDER puts the test directories there: by default /dev/shm, except with --all.
 # If TAP_REPORTS is set, the reports are kept in that folder.
 set -eu
+# shellcheck source=bin/help.sh
+. "$(dirname "$0")/../bin/help.sh" && help_or_version "$@"
 cd "$(dirname "$0")/.."
 
 case "${1:-}" in
   --all | --fast) ;;
-  -h | --help) exec sed -n '/^set /q; s/^# //p' scripts/test.sh ;;
   -*) echo "Unknown option $1: see --help." >&2 && exit 2 ;;
 esac
 

@@ -2,6 +2,8 @@
 # Builds the API reference of the TypeScript client in build/api, from its docstrings. Fails on an undocumented export or a dead link.
 # The generator needs a compiler with a JavaScript API, which ours lacks, so it is in a separate package, docs/api.
 set -eu
+# shellcheck source=bin/help.sh
+. "$(dirname "$0")/../../bin/help.sh" && help_or_version "$@"
 cd "$(dirname "$0")/../.."
 scripts/build.sh
 cd docs/api

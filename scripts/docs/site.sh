@@ -3,6 +3,8 @@
 # DOCS_BASE=/path/ builds it for a web server that publishes it below that path.
 # VitePress is in a separate package, docs/site, so that building LedgerMQ does not install it.
 set -eu
+# shellcheck source=bin/help.sh
+. "$(dirname "$0")/../../bin/help.sh" && help_or_version "$@"
 cd "$(dirname "$0")/../../docs/site"
 if [ ! -e node_modules/.package-lock.json ] || [ package-lock.json -nt node_modules/.package-lock.json ]; then
   npm ci --no-audit --no-fund --loglevel=error >&2

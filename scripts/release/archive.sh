@@ -4,6 +4,8 @@
 # With --node, the archive also contains Node.js, from the installation in that folder, and runs only on
 # this platform. With TARGET, the files are written to that folder instead of an archive.
 set -eu
+# shellcheck source=bin/help.sh
+. "$(dirname "$0")/../../bin/help.sh" && help_or_version "$@"
 root="$(cd "$(dirname "$0")/../.." && pwd -P)"
 node=
 if [ "${1:-}" = --node ]; then

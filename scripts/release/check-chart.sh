@@ -2,6 +2,8 @@
 # Regenerates the derived files: the chart's schema, its copies of deploy/prometheus, and the
 # plain manifests. Then tests what the chart renders. Needs helm; `scripts/suite.sh kubernetes` installs it for real.
 set -eu
+# shellcheck source=bin/help.sh
+. "$(dirname "$0")/../../bin/help.sh" && help_or_version "$@"
 cd "$(dirname "$0")/../.."
 chart=deploy/kubernetes/ledgermq
 scripts/build.sh --quick

@@ -4,6 +4,8 @@
 # debootstrap and iproute2. With Podman and Docker Compose (docker-compose, version 2 or later), it
 # starts compose.yml too.
 set -eu
+# shellcheck source=bin/help.sh
+. "$(dirname "$0")/../../bin/help.sh" && help_or_version "$@"
 cd "$(dirname "$0")/../.."
 if [ -z "${INSIDE:-}" ]; then
   archive="$(scripts/release/archive.sh)"

@@ -7,6 +7,8 @@
 # jitter and stalls run only if named. --all is passed to scripts/test.sh. With files, only those run.
 # The output of failed runs is kept in build/conditions. Linux only; slow-sync and jitter need a C compiler.
 set -eu
+# shellcheck source=bin/help.sh
+. "$(dirname "$0")/../../bin/help.sh" && help_or_version "$@"
 cd "$(dirname "$0")/../.."
 
 plan=""

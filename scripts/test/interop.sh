@@ -36,6 +36,8 @@
 #                                       Linux), else that port must be free here
 # The cluster uses its own ports and data directory: PORT_OFFSET, by default 20500.
 set -eu
+# shellcheck source=bin/help.sh
+. "$(dirname "$0")/../../bin/help.sh" && help_or_version "$@"
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 if [ "${1:-}" = --readers ]; then

@@ -4,6 +4,8 @@
 # Debian's packages change the system, so they are installed only with CI=true. Those of conda-forge go into the user's cache.
 # A package that is unavailable fails only the suites that need it.
 set -u
+# shellcheck source=bin/help.sh
+. "$(dirname "$0")/../../bin/help.sh" && help_or_version "$@"
 cache="${XDG_CACHE_HOME:-$HOME/.cache}/ledgermq/tools"
 
 debian=()

@@ -38,13 +38,13 @@ interface Options {
 await main(async () => {
   const options = programOptions<Options>(
     new Command('mqbroker')
+      .description('Runs a broker, which stores and delivers messages')
       .option('-c, --configFile <file>', 'Broker config properties file')
       .option('-n, --namesrvAddr <addresses>', 'Name servers, separated by ";"')
       .option('-p, --printConfigItem', 'Print all config items and exit')
       .option('-m, --printImportantConfig', 'Print important config items and exit')
       .option('--enable-proxy', "Serve clients of RocketMQ 5's gRPC protocol beside the broker")
       .option('--pc, --proxyConfigPath <file>', 'Proxy config JSON file')
-      .helpOption('-h, --help', 'Print help')
       // As in RocketMQ: guides append `autoCreateTopicEnable=true` to the options.
       .allowExcessArguments()
   )

@@ -55,7 +55,6 @@ await main(async () => {
       .option('-c, --configFile <file>', 'Config properties file of the container')
       .option('-b, --brokerConfigFiles <files>', 'Config files of its brokers, separated by ":"')
       .option('-n, --namesrvAddr <addresses>', 'Name servers, separated by ";"')
-      .helpOption('-h, --help', 'Print help')
   )
   const environment = readEnvironment()
   const logging = openLogging(environment)

@@ -48,7 +48,6 @@ await main(async () => {
         '--prometheus <url>',
         'Prometheus server that reads the metrics of the brokers, for charts'
       )
-      .helpOption('-h, --help', 'Print help')
   )
   const environment = readEnvironment()
   const logging = openLogging(environment)

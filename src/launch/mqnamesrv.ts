@@ -18,10 +18,10 @@ interface Options {
 await main(async () => {
   const options = programOptions<Options>(
     new Command('mqnamesrv')
+      .description('Runs a name server, from which clients learn the addresses of brokers')
       .option('-c, --configFile <file>', 'Name server config properties file')
       .option('-n, --namesrvAddr <addresses>', 'Ignored; accepted for compatibility')
       .option('-p, --printConfigItem', 'Print all config items and exit')
-      .helpOption('-h, --help', 'Print help')
       // As in RocketMQ: guides append `autoCreateTopicEnable=true` to the options.
       .allowExcessArguments()
   )

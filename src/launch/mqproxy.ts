@@ -20,6 +20,7 @@ interface Options {
 await main(async () => {
   const options = programOptions<Options>(
     new Command('mqproxy')
+      .description('Runs the proxy for the gRPC clients of RocketMQ 5')
       .option('-n, --namesrvAddr <addresses>', 'Name servers, separated by ";"')
       .option('--pc, --proxyConfigPath <file>', 'Proxy config JSON file')
       .addOption(
@@ -28,7 +29,6 @@ await main(async () => {
           .argParser(modeOf)
       )
       .option('--bc, --brokerConfigPath <file>', 'Broker config properties file, in local mode')
-      .helpOption('-h, --help', 'Print help')
       // As in RocketMQ: guides append `autoCreateTopicEnable=true` to the options.
       .allowExcessArguments()
   )

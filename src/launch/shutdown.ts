@@ -8,6 +8,7 @@ const PROGRAMS: Readonly<Record<string, string>> = {
   mqtt: 'mqmqtt',
   amqp: 'mqamqp'
 }
+const USAGE = `Usage: mqshutdown ${Object.keys(PROGRAMS).join(' | ')}`
 
 /** Effects of a shutdown. */
 export interface Host {
@@ -23,10 +24,14 @@ export interface Host {
  * this host and prints RocketMQ's messages. Returns the exit status.
  */
 export function shutdown(argv: readonly string[], host: Host): number {
+  if (argv.includes('-h') || argv.includes('--help')) {
+    host.stdout(`${USAGE}\nAsks all such servers on this machine to stop gracefully (SIGTERM).`)
+    return 0
+  }
   const [what = '', ...more] = argv
   const program = Object.hasOwn(PROGRAMS, what) ? PROGRAMS[what] : undefined
   if (program === undefined || more.length > 0) {
-    host.stderr('Usage: mqshutdown broker | brokerContainer | namesrv | proxy | mqtt | amqp')
+    host.stderr(USAGE)
     return 1
   }
   const processes = host.processes()

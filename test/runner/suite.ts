@@ -14,7 +14,7 @@ const suite = Object.values(sections)
   .flat()
   .find(each => each.name === name)
 
-if (name === '--list' || name === '--help') list(rest[0] ?? '')
+if (name === '--list') list(rest[0] ?? '')
 else if (suite === undefined) {
   console.error(`There is no suite ${name}: scripts/suite.sh lists them.`)
   process.exitCode = 2

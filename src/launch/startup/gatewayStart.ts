@@ -56,7 +56,6 @@ export async function runGateway<Settings extends { namesrvAddr?: string | undef
         .description(program.description)
         .option('-c, --configFile <file>', `Properties file. Default: conf/${program.file}`)
         .option('-n, --namesrvAddr <addresses>', 'Name servers, separated by ";"')
-        .helpOption('-h, --help', 'Print help')
     )
     disableParallelScavenge()
     const environment = readEnvironment()
