@@ -1,6 +1,6 @@
 import { ClientError, isRejection } from '../client/index.ts'
 import { fileProblem, reasonOf } from '../platform/index.ts'
-import { nearestName, ResponseCode } from '../protocol/index.ts'
+import { ResponseCode } from '../protocol/index.ts'
 import * as access from './access/accessCommands.ts'
 import { auditTrail } from './access/auditCommand.ts'
 import * as auth from './access/authCommands.ts'
@@ -16,7 +16,15 @@ import type { CommandIo, ToolCredentials } from './cli/io.ts'
 import { NAME_SERVERS, readOptions, specsOf } from './cli/options.ts'
 import { printJson, printText, type ResultListener } from './cli/output.ts'
 import { parseArguments } from './cli/parse.ts'
-import { LEDGERMQ_OPTIONS, overviewText, usageText } from './cli/usage.ts'
+import { suggestionsFor } from './cli/suggestions.ts'
+import {
+  EVERYDAY_HELP,
+  helpText,
+  LEDGERMQ_OPTIONS,
+  overviewText,
+  type Sections,
+  usageText
+} from './cli/usage.ts'
 import { bench } from './cluster/benchCommand.ts'
 import * as brokers from './cluster/brokerCommands.ts'
 import { check } from './cluster/checkCommand.ts'
@@ -59,139 +67,160 @@ import * as staticTopics from './topics/staticTopicCommands.ts'
 import * as topics from './topics/topicCommands.ts'
 import * as topicQueries from './topics/topicQueries.ts'
 
-const SUGGESTIONS_MAX = 5
+const HELP = /^(-h|-{0,2}help)$/i
 const LOCAL_NAME_SERVER = '127.0.0.1:9876'
 
-/** Commands in the order of RocketMQ's overview, followed by LedgerMQ's own. */
-export const COMMANDS: readonly Command[] = [
-  topics.updateTopic,
-  topics.deleteTopic,
-  groups.updateSubGroup,
-  groups.deleteSubGroup,
-  brokers.updateBrokerConfig,
-  topics.updateTopicPerm,
-  topicQueries.topicRoute,
-  topicQueries.topicStatus,
-  topicQueries.topicClusterList,
-  brokers.brokerStatus,
-  messages.queryMsgById,
-  messages.queryMsgByKey,
-  messages.queryMsgByUniqueKey,
-  messages.queryMsgByOffset,
-  queryMsgTraceById,
-  prints.printMsg,
-  prints.printMsgByQueue,
-  roundTrips.sendMsgStatus,
-  brokers.brokerConsumeStats,
-  groups.producerConnection,
-  groups.consumerConnection,
-  consumerProgress,
-  consumerStatus,
-  offsets.cloneGroupOffset,
-  groups.producers,
-  cluster.clusterList,
-  roundTrips.clusterRT,
-  topicQueries.topicList,
-  nameServers.updateKvConfig,
-  nameServers.deleteKvConfig,
-  nameServers.wipeWritePerm,
-  nameServers.addWritePerm,
-  offsets.resetOffsetByTime,
-  offsets.skipAccumulatedMessage,
-  keys.retryKey,
-  keys.skipKey,
-  keys.rewindKey,
-  remedies.retryMessage,
-  remedies.skipMessage,
-  remedies.abortMessage,
-  remedies.resendMessage,
-  jobs.cancelMessage,
-  jobs.deliverMessageNow,
-  jobs.listRepeatingJobs,
-  jobs.removeRepeatingJob,
-  topics.updateOrderConf,
-  brokers.cleanExpiredCQ,
-  brokers.deleteExpiredCommitLog,
-  brokers.cleanUnusedTopic,
-  startMonitoring,
-  statistics.statsAll,
-  topicQueries.allocateMQ,
-  roundTrips.checkMsgSendRT,
-  nameServers.getNamesrvConfig,
-  nameServers.updateNamesrvConfig,
-  brokers.getBrokerConfig,
-  brokers.addBroker,
-  brokers.removeBroker,
-  groups.getConsumerConfig,
-  statistics.queryCq,
-  sendMessage,
-  consumeMessage,
-  access.updateAclConfig,
-  access.deleteAclConfig,
-  access.clusterAclConfigVersion,
-  access.updateGlobalWhiteAddr,
-  exports.exportMetadata,
-  exports.exportConfigs,
-  exports.exportMetrics,
-  lists.updateTopicList,
-  lists.updateSubGroupList,
-  setConsumeMode,
-  clearSkippedMessages,
-  staticTopics.updateStaticTopic,
-  staticTopics.remappingStaticTopic,
-  ha.haStatus,
-  ha.getBrokerEpoch,
-  auth.createUser,
-  auth.updateUser,
-  auth.deleteUser,
-  auth.getUser,
-  auth.listUser,
-  auth.copyUser,
-  auth.createAcl,
-  auth.updateAcl,
-  auth.deleteAcl,
-  auth.getAcl,
-  auth.listAcl,
-  auth.copyAcl,
-  quotas.updateQuota,
-  quotas.deleteQuota,
-  quotas.listQuota,
-  auditTrail,
-  auth.renewMemberKey,
-  auth.confirmRevocations,
-  secretsStatus,
-  lite.switchTimerEngine,
-  lite.getBrokerLiteInfo,
-  lite.getParentTopicInfo,
-  lite.getLiteTopicInfo,
-  lite.getLiteClientInfo,
-  lite.getLiteGroupInfo,
-  lite.triggerLiteDispatch,
-  raftStatus,
-  members.raftAddMember,
-  members.raftPromote,
-  members.raftUpdateMember,
-  members.raftRemoveMember,
-  members.raftTransferLeader,
-  upgradeFeatureLevel,
-  members.raftForceRecover,
-  members.raftWriteOff,
-  raftCertificates,
-  siteTakeOver,
-  siteFailback,
-  resendDeadLetters,
-  discardDeadLetters,
-  abandonedTransactions,
-  copyMessages,
-  spreadTopics,
-  drainBrokerGroup,
-  nameServers.removeBrokerGroup,
-  check,
-  report,
-  explainCode,
-  bench,
-  contextCommand
-]
+/** Commands by subject, as `mqadmin help` lists them. */
+const SECTIONS: Sections = {
+  'Health and diagnosis': [
+    check,
+    cluster.clusterList,
+    raftStatus,
+    brokers.brokerStatus,
+    statistics.statsAll,
+    explainCode,
+    report,
+    startMonitoring,
+    exports.exportMetrics
+  ],
+  Topics: [
+    topicQueries.topicList,
+    topics.updateTopic,
+    topics.deleteTopic,
+    topicQueries.topicStatus,
+    topicQueries.topicRoute,
+    topicQueries.topicClusterList,
+    topics.updateTopicPerm,
+    lists.updateTopicList,
+    topics.updateOrderConf,
+    staticTopics.updateStaticTopic,
+    staticTopics.remappingStaticTopic
+  ],
+  'Consumer groups and clients': [
+    consumerProgress,
+    groups.updateSubGroup,
+    groups.deleteSubGroup,
+    groups.getConsumerConfig,
+    lists.updateSubGroupList,
+    setConsumeMode,
+    offsets.resetOffsetByTime,
+    offsets.skipAccumulatedMessage,
+    offsets.cloneGroupOffset,
+    clearSkippedMessages,
+    groups.consumerConnection,
+    consumerStatus,
+    brokers.brokerConsumeStats,
+    topicQueries.allocateMQ,
+    groups.producerConnection,
+    groups.producers
+  ],
+  'Sending and finding messages': [
+    sendMessage,
+    consumeMessage,
+    messages.queryMsgByKey,
+    messages.queryMsgById,
+    messages.queryMsgByUniqueKey,
+    messages.queryMsgByOffset,
+    queryMsgTraceById,
+    prints.printMsg,
+    prints.printMsgByQueue,
+    statistics.queryCq,
+    copyMessages
+  ],
+  'Failed, stuck and scheduled messages': [
+    resendDeadLetters,
+    discardDeadLetters,
+    remedies.retryMessage,
+    remedies.skipMessage,
+    remedies.abortMessage,
+    remedies.resendMessage,
+    keys.retryKey,
+    keys.skipKey,
+    keys.rewindKey,
+    abandonedTransactions,
+    jobs.cancelMessage,
+    jobs.deliverMessageNow,
+    jobs.listRepeatingJobs,
+    jobs.removeRepeatingJob
+  ],
+  'Lite topics': [
+    lite.getBrokerLiteInfo,
+    lite.getParentTopicInfo,
+    lite.getLiteTopicInfo,
+    lite.getLiteClientInfo,
+    lite.getLiteGroupInfo,
+    lite.triggerLiteDispatch
+  ],
+  Settings: [
+    contextCommand,
+    brokers.getBrokerConfig,
+    brokers.updateBrokerConfig,
+    nameServers.getNamesrvConfig,
+    nameServers.updateNamesrvConfig,
+    nameServers.updateKvConfig,
+    nameServers.deleteKvConfig,
+    exports.exportConfigs,
+    exports.exportMetadata,
+    upgradeFeatureLevel,
+    lite.switchTimerEngine
+  ],
+  'Users, policies and quotas': [
+    auth.createUser,
+    auth.updateUser,
+    auth.deleteUser,
+    auth.getUser,
+    auth.listUser,
+    auth.copyUser,
+    auth.createAcl,
+    auth.updateAcl,
+    auth.deleteAcl,
+    auth.getAcl,
+    auth.listAcl,
+    auth.copyAcl,
+    quotas.updateQuota,
+    quotas.deleteQuota,
+    quotas.listQuota
+  ],
+  'Accounts of RocketMQ 4': [
+    access.updateAclConfig,
+    access.deleteAclConfig,
+    access.clusterAclConfigVersion,
+    access.updateGlobalWhiteAddr
+  ],
+  'Audit and secrets': [
+    auditTrail,
+    auth.confirmRevocations,
+    secretsStatus,
+    auth.renewMemberKey,
+    raftCertificates
+  ],
+  'Members and failover': [
+    members.raftAddMember,
+    members.raftPromote,
+    members.raftUpdateMember,
+    members.raftRemoveMember,
+    members.raftTransferLeader,
+    members.raftForceRecover,
+    members.raftWriteOff,
+    ha.haStatus,
+    ha.getBrokerEpoch,
+    siteTakeOver,
+    siteFailback
+  ],
+  'Adding and removing brokers': [
+    spreadTopics,
+    drainBrokerGroup,
+    nameServers.removeBrokerGroup,
+    nameServers.wipeWritePerm,
+    nameServers.addWritePerm,
+    brokers.addBroker,
+    brokers.removeBroker
+  ],
+  Speed: [bench, roundTrips.clusterRT, roundTrips.checkMsgSendRT, roundTrips.sendMsgStatus],
+  'Disk space': [brokers.deleteExpiredCommitLog, brokers.cleanExpiredCQ, brokers.cleanUnusedTopic]
+}
+
+export const COMMANDS: readonly Command[] = Object.values(SECTIONS).flat()
 
 /**
  * Runs a command line without the program's name. Resolves to the exit status: 0 on success, else 1
@@ -204,9 +233,17 @@ export async function runMqadmin(
 ): Promise<number> {
   const commands = [...COMMANDS, ...more, completion]
   const [name, ...words] = argv
-  if (name === undefined || name.toLowerCase() === 'help') return help(commands, words[0], io)
+  // Scripts parse RocketMQ's list, which has this one heading.
+  if (name === undefined)
+    return show(overviewText({ 'The most commonly used mqadmin commands are': commands }), io)
+  if (HELP.test(name)) {
+    const [subject = '-'] = words
+    if (!subject.startsWith('-')) return await runMqadmin([subject, '--help'], io, more)
+    const all = { ...SECTIONS, 'Backups, stores and migration': more, Shell: [completion] }
+    return show(name.startsWith('-') ? EVERYDAY_HELP : overviewText(all), io)
+  }
   const command = find(commands, name)
-  if (command === undefined) return unknown(commands, name, io)
+  if (command === undefined) return unknown(commands, argv, io)
   try {
     return await runCommand(command, words, io, { commands })
   } catch (error) {
@@ -229,7 +266,7 @@ export async function runCommand(
   let context: CommandContext | null = null
   try {
     const words = parseArguments(command, argv)
-    if (words === null) return help(commands, command.name, io)
+    if (words === null) return show(helpText(command), io)
     const { format, ...common } = readOptions({ ...NAME_SERVERS, ...LEDGERMQ_OPTIONS }, words)
     if (format !== null && format !== 'json') throw new UsageError('--format can be json only')
     // A restored backup has no context, but it has the same accounts as the destination cluster.
@@ -282,14 +319,8 @@ async function accessOf(
   return { specified, credentials: implied ?? (await readToolCredentials(io)) }
 }
 
-function help(commands: readonly Command[], name: string | undefined, io: CommandIo): number {
-  if (name === undefined) {
-    io.stdout(overviewText(commands))
-    return 0
-  }
-  const command = find(commands, name)
-  if (command === undefined) return unknown(commands, name, io)
-  io.stdout(usageText(command))
+function show(help: string, io: CommandIo): number {
+  io.stdout(help)
   return 0
 }
 
@@ -301,14 +332,14 @@ function find(commands: readonly Command[], name: string): Command | undefined {
   )
 }
 
-/** Suggests the command with a similar name, or else those that contain the name. */
-function unknown(commands: readonly Command[], name: string, io: CommandIo): number {
-  const names = commands.map(command => command.name)
-  const nearest = nearestName(name, names)
-  const containing = names.filter(known => known.toLowerCase().includes(name.toLowerCase()))
-  const suggestions = nearest === null ? containing.slice(0, SUGGESTIONS_MAX) : [nearest]
+/** Prints RocketMQ's sentence, which scripts parse, and then the suggestions. */
+function unknown(commands: readonly Command[], argv: readonly string[], io: CommandIo): number {
+  const suggestions = suggestionsFor(
+    argv,
+    commands.map(({ name }) => name)
+  )
   const hint = suggestions.length === 0 ? '' : ` Did you mean ${suggestions.join(', ')}?`
-  io.stderr(`The sub command ${name} not exist.${hint}\n`)
+  io.stderr(`The sub command ${argv[0]} not exist.${hint}\n`)
   return 1
 }
 

@@ -1,23 +1,22 @@
 // tier: thorough (runs every command)
+import { readdirSync, readFileSync } from 'node:fs'
 import t from 'tap'
 import { command, emitted } from '../../src/admin/cli/command.ts'
-import { COMMANDS, runMqadmin } from '../../src/admin/index.ts'
+import { runMqadmin } from '../../src/admin/index.ts'
 import { STORE_COMMANDS } from '../../src/launch/commands/storeCommands.ts'
 import { createRealPlatform } from '../../src/platform/index.ts'
 import { commandLines } from './commandLines.ts'
+import { ALL_COMMANDS } from './examples.ts'
 
 const platform = createRealPlatform()
 
-/** Commands that are not run here, by what they need. The reference's test checks their types. */
-const NOT_RUN = {
-  'a pending, stuck or dead message':
-    'retryKey skipKey rewindKey retryMessage skipMessage abortMessage resendMessage cancelMessage deliverMessageNow removeRepeatingJob discardDeadLetters abandonedTransactions',
-  'several members':
-    'raftAddMember raftPromote raftUpdateMember raftRemoveMember raftTransferLeader raftForceRecover raftWriteOff siteTakeOver',
-  aclEnable: 'updateAclConfig deleteAclConfig clusterAclConfigVersion updateGlobalWhiteAddr',
-  'a stopped broker': 'restore checkStore raftRestore importStore exportStore removeBrokerGroup',
-  'another server': 'drainBrokerGroup addBroker removeBroker checkBucket migrate switchTimerEngine',
-  seconds: 'bench startMonitoring'
+/** Returns the commands whose examples other tests run, because one broker is not enough. */
+function examplesOfOtherTests(): string[] {
+  return readdirSync('test', { recursive: true, encoding: 'utf8' })
+    .filter(name => name.endsWith('.test.ts'))
+    .map(name => readFileSync(`test/${name}`, 'utf8'))
+    .flatMap(text => [...text.matchAll(/\b(?:exampleOf\(|runExample\(c, )'(\w+)'/g)])
+    .map(([, name]) => name!)
 }
 
 /** Matches padding, placeholders, and numbers, times, lists or objects as text. */
@@ -35,8 +34,8 @@ function printedWords(value: unknown, path: string): string[] {
   )
 }
 
-t.test('the JSON of every command has values, and no pieces of its text', async t => {
-  const { lines, env, close } = await commandLines(t)
+t.test('the examples of the commands succeed, and their JSON has no pieces of text', async t => {
+  const { examples, lines, env, close } = await commandLines(t)
   const problems: string[] = []
   for (const words of lines) {
     let [out, err] = ['', '']
@@ -56,12 +55,12 @@ t.test('the JSON of every command has values, and no pieces of its text', async 
   }
   await close()
   t.strictSame(problems, [])
-  const covered = [...lines.map(([name]) => name), ...Object.values(NOT_RUN).join(' ').split(' ')]
-  const names = [...COMMANDS, ...STORE_COMMANDS].map(({ name }) => name)
+  const covered = [...examples, ...examplesOfOtherTests()]
+  const names = ALL_COMMANDS.map(({ name }) => name)
   t.strictSame(
     names.filter(name => !covered.includes(name)),
     [],
-    'add a line to commandLines.ts'
+    'add its name to commandLines.ts, or pass it to exampleOf in the test that has what it needs'
   )
 })
 
@@ -74,6 +73,7 @@ t.test('results are printed as they come, and completely after a failure', async
     const failing = command({
       name: 'failing',
       description: '',
+      example: '',
       options: {},
       async *run(context) {
         context.note('for people%n')

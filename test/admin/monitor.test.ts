@@ -13,6 +13,7 @@ import {
 import { createRealPlatform } from '../../src/platform/index.ts'
 import { OffsetMovedEvent } from '../../src/protocol/index.ts'
 import { Collector, startCluster, until } from '../client/cluster.ts'
+import { exampleOf } from './examples.ts'
 
 const platform = createRealPlatform()
 const QUEUE: MessageQueue = { topic: 'Watched', brokerName: 'b', queueId: 0 }
@@ -59,7 +60,7 @@ async function twoRounds(nameServer: string, meanwhile: () => Promise<void>): Pr
   const wallMs = (): number => clock.wallMs() + pauses * 300_000
   let out = ''
   let err = ''
-  await runMqadmin(['startMonitoring', '-n', nameServer], {
+  await runMqadmin(exampleOf('startMonitoring', { n: nameServer }), {
     stdout: text => {
       out += text
     },

@@ -9,6 +9,7 @@ import { COMMANDS, runMqadmin } from '../../src/admin/index.ts'
 import { createRealPlatform, type Platform } from '../../src/platform/index.ts'
 import { startCluster, until } from '../client/cluster.ts'
 import { Mortal } from '../raft/node/killablePlatform.ts'
+import { exampleOf } from './examples.ts'
 
 const platform = createRealPlatform()
 
@@ -250,7 +251,7 @@ t.test('mqadmin for every day (1 broker)', async t => {
   })
 
   t.test('a measurement without a topic makes one, and leaves none', async t => {
-    t.equal((await json('bench', '-d', '1', '-s', '100', '-o', '1')).length, 2)
+    t.equal((await json(...exampleOf('bench', { d: '1' }), '-o', '1')).length, 2)
     t.notMatch(await output('topicList'), /Bench-/)
   })
 })

@@ -5,8 +5,7 @@ import { completion } from '../../src/admin/cli/completion.ts'
 import { type OptionSpec, specsOf } from '../../src/admin/cli/options.ts'
 import { acceptedOptions, alternativesOf, argumentOf } from '../../src/admin/cli/usage.ts'
 import { logCodes } from '../../src/admin/codes/index.ts'
-import { COMMANDS } from '../../src/admin/index.ts'
-import { STORE_COMMANDS } from '../../src/launch/commands/storeCommands.ts'
+import { ALL_COMMANDS } from '../admin/examples.ts'
 import { FAILOVER_PAGE, failoverPage } from '../programs/interop/faults/table.ts'
 import { INTEGRATIONS_PAGE, integrationsPage } from '../programs/interop/results.ts'
 import { COMPATIBILITY_PAGE, compatibilityPage } from './differencesSection.ts'
@@ -47,18 +46,20 @@ function commandBlocks(command: Command, shape: string | undefined): string[] {
     text(description.replace(/\.?$/, '.')) + (alias === undefined ? '' : ` Alias: ${code(alias)}.`),
     `\`\`\`text\n${words.join(' ')}\n\`\`\``,
     ...(options.length === 0 ? [] : [optionTable(options)]),
+    `Example:\n\n\`\`\`sh\nmqadmin ${name} ${command.example}\n\`\`\``,
     `Each result:\n\n\`\`\`text\n${shape}\n\`\`\``
   ]
 }
 
 function commandsPage(): string {
   const shapes = resultShapes()
-  const commands = [...COMMANDS, ...STORE_COMMANDS, completion].sort(byName)
+  const commands = ALL_COMMANDS.toSorted(byName)
   return page('mqadmin commands', 'the command definitions in src/admin', [
     `This page lists every command of \`bin/mqadmin\` with its options, and the results that it prints
 with [\`--format json\`](../operating/tools.md#json-output). Command names are not case-sensitive.
 [Tools](../operating/tools.md) shows the everyday ones in use. To get the same help in a terminal:`,
     '```sh\nbin/mqadmin help updateTopic\n```',
+    'The examples use the cluster of `scripts/fast-try.sh`, after `export NAMESRV_ADDR=127.0.0.1:9876`. Tests run each of them, with their own addresses, paths and ids.',
     '## Common options',
     optionTable(acceptedOptions({ ...completion, options: {} })),
     '## Commands',

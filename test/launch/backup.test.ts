@@ -10,6 +10,7 @@ import { STORE_COMMANDS } from '../../src/launch/commands/storeCommands.ts'
 import { silentLogger } from '../../src/platform/index.ts'
 import { RequestCode, ResponseCode, type StoredMessage } from '../../src/protocol/index.ts'
 import { openStore, type WritableStore } from '../../src/store/index.ts'
+import { exampleOf } from '../admin/examples.ts'
 import { eventually, platform, serving, startBroker, TestClient, until } from '../broker/helpers.ts'
 import { Group } from '../broker/threeMembers.ts'
 import { startNameServer } from '../namesrv/helpers.ts'
@@ -156,7 +157,7 @@ t.test('a running group is backed up, and restored as it was, to the last messag
     done(t, 'backup', '-b', leader.address, '-d', position, ...more)
   const restored = async (name: string, ...more: string[]): Promise<string> => {
     const file = await configFile(root, name)
-    await done(t, 'restore', '-d', position, '-c', file, ...more, '-y')
+    await done(t, ...exampleOf('restore', { d: position, c: file }), ...more)
     return join(root, name)
   }
 

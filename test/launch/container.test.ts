@@ -4,6 +4,7 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { RequestCode, ResponseCode } from '../../src/protocol/index.ts'
+import { exampleOf } from '../admin/examples.ts'
 import { TestClient } from '../broker/helpers.ts'
 import { freePort } from '../helpers/freePorts.ts'
 import { thorough } from '../helpers/needs.ts'
@@ -43,7 +44,7 @@ t.test('a container starts, adds, removes and stops brokers', async t => {
   for (const code of [RequestCode.ADD_BROKER, RequestCode.REMOVE_BROKER])
     t.equal((await outsider.invoke(code)).code, ResponseCode.NO_PERMISSION)
   const third = await fileOf('c')
-  t.match(await mqadmin('addBroker', '-c', address, '-b', third), {
+  t.match(await mqadmin(...exampleOf('addBroker', { c: address, b: third })), {
     status: 0,
     text: `add broker to ${address} success\n`
   })
@@ -52,7 +53,7 @@ t.test('a container starts, adds, removes and stops brokers', async t => {
     status: 1,
     text: /is already running/
   })
-  t.match(await mqadmin('removeBroker', '-c', address, '-b', 'DefaultCluster:b:0'), {
+  t.match(await mqadmin(...exampleOf('removeBroker', { c: address, b: 'DefaultCluster:b:0' })), {
     status: 0,
     text: `remove broker from ${address} success\n`
   })

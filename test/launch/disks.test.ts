@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import t, { type Test } from 'tap'
 import type { SendResult } from '../../src/client/index.ts'
+import { exampleOf } from '../admin/examples.ts'
 import { BrokerGroup } from './brokerGroup.ts'
 import { bin, type Ended, runProgram } from './programs.ts'
 
@@ -123,7 +124,7 @@ t.test('disks that are not those of before', async t => {
       t.match(await invoke('n2', 'n0'), /this node is intact and votes anyway/)
       t.match(await invoke('n1', 'n0', 'n2'), /not a majority.*see "Disaster"/)
       t.match(await invoke('n1', 'n9'), /n9 is not a voter; voters are n0, n1, n2/)
-      const argv = ['raftForceRecover', '-b', group.address('n1'), '-i', 'n0']
+      const argv = exampleOf('raftForceRecover', { b: group.address('n1') })
       const forced = await group.mqadmin(...argv)
       t.match(forced, { status: 0, text: /WARNING.*ONLY THEY HAVE WILL BE MISSING/s })
       await group.leader(['n1', 'n2'])

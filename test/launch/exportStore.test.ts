@@ -11,6 +11,7 @@ import { exportStore, planImport, RemoteBroker } from '../../src/migration/index
 import { silentLogger } from '../../src/platform/index.ts'
 import { getInt64, RequestCode } from '../../src/protocol/index.ts'
 import { RemotingClient } from '../../src/remoting/index.ts'
+import { exampleOf } from '../admin/examples.ts'
 import {
   halt,
   platform,
@@ -59,7 +60,7 @@ async function imported(t: Test, archive: string): Promise<{ root: string; broke
   const file = join(directory, 'new.conf')
   const lines = Object.entries(settings).map(([key, value]) => `${key}=${value}\n`)
   await platform.disk.writeFileAtomic(file, Buffer.from(lines.join('')))
-  t.match(await mqadmin('importStore', '-s', root, '-c', file, '-y'), { status: 0 })
+  t.match(await mqadmin(...exampleOf('importStore', { s: root, c: file })), { status: 0 })
   const broker = await startBroker(t, settings)
   await serving(broker)
   return { root, broker }
@@ -73,7 +74,7 @@ t.test('exportStore continues the queues of the old broker', thorough(), async t
   const offset = { consumerGroup: 'fill_g', topic: 'Fill0', queueId: 1, commitOffset: 60 }
   await client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, offset)
 
-  const back = ['exportStore', '-s', root, '-b', broker.address]
+  const back = exampleOf('exportStore', { s: root, b: broker.address })
   t.match(await mqadmin(...back), { status: 1, text: /was killed, or .*: start it once/ })
   await rm(join(root, 'abort'))
   t.match(await mqadmin(...back), {

@@ -8,6 +8,7 @@ import { STORE_COMMANDS } from '../../src/launch/commands/storeCommands.ts'
 import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
 import { HardStateFile } from '../../src/raft/log/metadata/hardState.ts'
 import { openStore, type WritableStore } from '../../src/store/index.ts'
+import { exampleOf } from '../admin/examples.ts'
 import { unpack } from '../store/archive.ts'
 import { bodies, message, pull, raftOptions, send } from '../store/helpers.ts'
 
@@ -85,7 +86,7 @@ const root = t.testdir()
 
 t.test('an intact store is reported as intact, file by file, and is not changed', async t => {
   const directory = await stopped(t, root, 'whole')
-  const { status, out, err } = await mqadmin('checkStore', '-p', directory)
+  const { status, out, err } = await mqadmin(...exampleOf('checkStore', { p: directory }))
   t.equal(status, 0, err)
   t.match(out, /hard state: term 1, vote n0, uid [0-9a-f]{32}, cluster [0-9a-f]{32}/)
   t.match(out, /segment 00000000000000065536: \d+ entries \d+ to \d+, terms 1 to 1/)
@@ -180,7 +181,7 @@ t.test('a new group is created from one store, after a report of what may be mis
   const again = (await mqadmin('checkStore', '-p', directory)).out
   const ofLog = (text: string): string => text.slice(0, text.indexOf('state:'))
   t.equal(ofLog(again), ofLog(before), 'nothing was changed')
-  const done = await mqadmin('raftRestore', '-p', directory, ...RESTORE, '-y')
+  const done = await mqadmin(...exampleOf('raftRestore', { p: directory, a: RESTORE[3] }))
   t.equal(done.status, 0, done.err)
   const after = (await mqadmin('checkStore', '-p', directory)).out
   const identity = /uid (\w+), cluster (\w+)/

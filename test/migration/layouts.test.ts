@@ -7,6 +7,7 @@ import { SourceLog } from '../../src/migration/files/sourceLog.ts'
 import { exportStore, planImport } from '../../src/migration/index.ts'
 import { layoutProblems } from '../../src/migration/layouts.ts'
 import { propertiesText, RequestCode, readConfigText, response } from '../../src/protocol/index.ts'
+import { exampleOf } from '../admin/examples.ts'
 import { newDirectory, platform, until } from '../broker/helpers.ts'
 import { invoke, startNameServer } from '../namesrv/helpers.ts'
 import { attempt, caughtUp, copyOf } from './copies.ts'
@@ -43,7 +44,8 @@ t.test('each layout allows the methods that reach its data', async t => {
 
 t.test('the check names the methods that work, and no step starts another', async t => {
   const master = await masterWith(t, 'storeType=defaultRocksDB')
-  const check = (...more: string[]) => attempt('migrate', 'check', '-b', master.address, ...more)
+  const check = (...more: string[]) =>
+    attempt(...exampleOf('migrate', { b: master.address }), ...more)
   t.match(await check(), { status: 0, text: /rollback +possible\n +importStore +NOT.+storeType/ })
   const broker = await copyOf(t, master.address)
   await caughtUp(broker)

@@ -8,6 +8,7 @@ import t from 'tap'
 import { findings } from '../../src/broker/admin/conditions/index.ts'
 import { makeCertificate } from '../../src/platform/tls/certificate.ts'
 import { S3Bucket } from '../../src/tiered/index.ts'
+import { exampleOf } from '../admin/examples.ts'
 import { eventually, newDirectory, platform, serving, startBroker } from '../broker/helpers.ts'
 import { thorough } from '../helpers/needs.ts'
 import { KEYS, tieredKeys } from '../helpers/objectStores.ts'
@@ -29,8 +30,11 @@ function checkBucket(
     ...env
   }
   return new Promise(resolve => {
-    execFile('bin/mqadmin', ['checkBucket', '-d', position], { env: all }, (error, out, err) =>
-      resolve({ isFit: error === null, out, err })
+    execFile(
+      'bin/mqadmin',
+      exampleOf('checkBucket', { d: position }),
+      { env: all },
+      (error, out, err) => resolve({ isFit: error === null, out, err })
     )
   })
 }

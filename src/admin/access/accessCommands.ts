@@ -15,6 +15,7 @@ const VERSIONS = table(
 export const updateAclConfig = command({
   name: 'updateAclConfig',
   description: 'Create or change an access control account',
+  example: '-c RaftCluster -a checkout -s change-this-secret -t Orders=PUB',
   options: {
     ...TARGET,
     accessKey: required('a', 'name of the account, more than 6 characters'),
@@ -67,6 +68,7 @@ export const deleteAclConfig = command({
   name: 'deleteAclConfig',
   alias: 'deleteAccessConfig',
   description: 'Delete an access control account',
+  example: '-c RaftCluster -a checkout',
   options: { ...TARGET, accessKey: required('a', 'name of the account') },
   run: (context, options) =>
     applyToEachGroup(
@@ -82,6 +84,7 @@ export const deleteAclConfig = command({
 export const clusterAclConfigVersion = command({
   name: 'clusterAclConfigVersion',
   description: 'Show the versions of the access control files',
+  example: '-c RaftCluster',
   options: TARGET,
   async *run(context, options) {
     yield* atEach(context, await context.members(options), async function* (address) {
@@ -104,6 +107,7 @@ export const clusterAclConfigVersion = command({
 export const updateGlobalWhiteAddr = command({
   name: 'updateGlobalWhiteAddr',
   description: 'Set the addresses from which clients need no account',
+  example: '-c RaftCluster -g 10.0.0.21,10.0.0.22',
   options: {
     ...TARGET,
     globalWhiteRemoteAddresses: required('g', 'addresses, such as 10.10.103.*,192.168.0.*'),

@@ -9,6 +9,7 @@ const LIMIT = 100
 export const auditTrail = command({
   name: 'auditTrail',
   description: 'Show the latest changes or denials as JSON lines, oldest first',
+  example: '-c RaftCluster -f Orders -l 20',
   options: {
     ...TARGET,
     denials: flag('d', 'show denials instead of changes'),

@@ -40,6 +40,7 @@ function passwordOf(
 export const createUser = command({
   name: 'createUser',
   description: 'Create a user',
+  example: '-c RaftCluster -u shop -f ./password.txt',
   options: {
     ...TARGET,
     ...USERNAME,
@@ -64,6 +65,7 @@ export const createUser = command({
 export const updateUser = command({
   name: 'updateUser',
   description: 'Change a user',
+  example: '-c RaftCluster -u shop -s disable',
   options: {
     ...TARGET,
     ...USERNAME,
@@ -97,6 +99,7 @@ export const updateUser = command({
 export const deleteUser = command({
   name: 'deleteUser',
   description: 'Delete a user with its policies',
+  example: '-c RaftCluster -u shop',
   options: { ...TARGET, ...USERNAME },
   async *run(context, { username, ...target }) {
     let isFound = false
@@ -119,6 +122,7 @@ export const deleteUser = command({
 export const renewMemberKey = command({
   name: 'renewMemberKey',
   description: 'Replace the key with which members authenticate forwarded requests',
+  example: '-c RaftCluster',
   options: TARGET,
   run: (context, target) =>
     applyToEachGroup(
@@ -133,6 +137,7 @@ export const renewMemberKey = command({
 export const confirmRevocations = command({
   name: 'confirmRevocations',
   description: 'Check that all servers have applied the changes of users and policies',
+  example: '-c RaftCluster',
   options: { ...TARGET, username: value('u', 'also ask the name servers about this account') },
   run(context, { username, ...target }) {
     const sources: string[] = []
@@ -157,6 +162,7 @@ async function* readEach<T>(
 export const getUser = command({
   name: 'getUser',
   description: 'Show a user',
+  example: '-c RaftCluster -u shop',
   options: { ...TARGET, ...USERNAME },
   async *run(context, { username, ...target }) {
     for await (const [user, address] of readEach(context, target, at =>
@@ -172,6 +178,7 @@ export const getUser = command({
 export const listUser = command({
   name: 'listUser',
   description: 'Show the users',
+  example: '-c RaftCluster',
   options: { ...TARGET, filter: value('f', 'only names that contain this') },
   async *run(context, { filter, ...target }) {
     for await (const [users, address] of readEach(context, target, at =>
@@ -197,6 +204,7 @@ function usersText(users: readonly ReturnType<typeof userValue>[]): string {
 export const copyUser = command({
   name: 'copyUser',
   description: 'Copy users from one broker group to another',
+  example: '-f 127.0.0.1:30911 -t 10.0.1.11:10911',
   options: {
     fromBroker: required('f', 'broker to copy from, host:port'),
     toBroker: required('t', 'broker to copy to, host:port'),
@@ -260,6 +268,7 @@ function putPolicy(
 export const createAcl = command({
   name: 'createAcl',
   description: 'Create an access policy for a user',
+  example: '-c RaftCluster -s User:shop -r Topic:Orders -a Pub -d Allow',
   options: POLICY_OPTIONS,
   run: (context, options) => putPolicy(context, options, 'createAcl'),
   text: successText('create acl to')
@@ -268,6 +277,7 @@ export const createAcl = command({
 export const updateAcl = command({
   name: 'updateAcl',
   description: 'Change an access policy of a user',
+  example: '-c RaftCluster -s User:shop -r Topic:Orders -a Pub,Sub -d Allow',
   options: POLICY_OPTIONS,
   run: (context, options) => putPolicy(context, options, 'updateAcl'),
   text: successText('update acl to')
@@ -276,6 +286,7 @@ export const updateAcl = command({
 export const deleteAcl = command({
   name: 'deleteAcl',
   description: 'Delete the access policies of a user',
+  example: '-c RaftCluster -s User:shop -r Topic:Orders',
   options: { ...TARGET, ...SUBJECT, resources: value('r', 'only for this resource') },
   run: (context, { subject, resources, ...target }) =>
     applyToEachGroup(context, target, at =>
@@ -287,6 +298,7 @@ export const deleteAcl = command({
 export const getAcl = command({
   name: 'getAcl',
   description: 'Show the access policies of a user',
+  example: '-c RaftCluster -s User:shop',
   options: { ...TARGET, ...SUBJECT },
   async *run(context, { subject, ...target }) {
     for await (const [acl] of readEach(context, target, at =>
@@ -302,6 +314,7 @@ export const getAcl = command({
 export const listAcl = command({
   name: 'listAcl',
   description: 'Show access policies',
+  example: '-c RaftCluster',
   options: {
     ...TARGET,
     subject: value('s', 'only names that contain this'),
@@ -333,6 +346,7 @@ function aclsText(entries: ReturnType<typeof entriesOf>): string {
 export const copyAcl = command({
   name: 'copyAcl',
   description: 'Copy access policies from one broker group to another',
+  example: '-f 127.0.0.1:30911 -t 10.0.1.11:10911',
   options: {
     fromBroker: required('f', 'broker to copy from, host:port'),
     toBroker: required('t', 'broker to copy to, host:port'),

@@ -10,6 +10,7 @@ export const raftCertificates = command({
   name: 'raftCertificates',
   description:
     'Create or renew the certificates with which members of a Raft group authenticate each other (docs/operating/security.md)',
+  example: '-d ./certificates -i n0,n1,n2',
   options: {
     directory: required('d', 'output directory; keep its ca.key secret and off the brokers'),
     nodeIds: required('i', 'dLegerSelfId of the members, separated by commas', commaList),

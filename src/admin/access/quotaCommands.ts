@@ -38,6 +38,7 @@ function accountOf(options: Values<typeof ACCOUNT>): string | null {
 export const updateQuota = command({
   name: 'updateQuota',
   description: 'Set quotas of an account in each broker group; "unlimited" overrides a default',
+  example: '-c RaftCluster -u shop -s 10M -k 50G',
   options: { ...TARGET, ...ACCOUNT, ...LIMITS },
   async *run(context, options) {
     const { quotas } = context.admin
@@ -63,6 +64,7 @@ export const updateQuota = command({
 export const deleteQuota = command({
   name: 'deleteQuota',
   description: 'Remove quotas of an account, so that the default ones apply',
+  example: '-c RaftCluster -u shop',
   options: {
     ...TARGET,
     ...ACCOUNT,
@@ -84,6 +86,7 @@ export const deleteQuota = command({
 export const listQuota = command({
   name: 'listQuota',
   description: 'Show the quotas of accounts and their usage',
+  example: '-c RaftCluster',
   options: { ...TARGET, username: value('u', 'only this account') },
   async *run(context, { username, ...target }) {
     const { admin } = context

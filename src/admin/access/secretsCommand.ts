@@ -12,6 +12,7 @@ export const secretsStatus = command({
   name: 'secretsStatus',
   description:
     'Show the keys that encrypt the secrets of each member, the authorities that it trusts, and old secrets that are valid',
+  example: '-c RaftCluster',
   options: TARGET,
   async *run(context, options) {
     for (const brokerAddr of await context.members(options))

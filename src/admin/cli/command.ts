@@ -28,6 +28,11 @@ interface Definition<R, V> {
   /** Another name that RocketMQ accepts. */
   readonly alias?: string
   readonly description: string
+  /**
+   * Typical arguments, with the names of the cluster of scripts/fast-try.sh. The help shows them,
+   * and a test must run them (test/admin/examples.ts).
+   */
+  readonly example: string
   /** Exit status if the command fails or its arguments are invalid. Default 1. */
   readonly failureStatus?: number
   /**

@@ -8,6 +8,7 @@ import { acceptedOptions } from './usage.ts'
 export const completion = command({
   name: 'completion',
   description: 'Print the completion for a shell: source <(mqadmin completion bash), or zsh',
+  example: 'bash',
   options: { shell: argument() },
   async *run({ invocation: { commands } }, { shell }) {
     if (shell !== 'bash' && shell !== 'zsh')

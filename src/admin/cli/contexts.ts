@@ -74,6 +74,7 @@ const CONTEXTS = table('%-1s %-24s  %s%n', '#|#Name|#Name Servers')
 export const contextCommand = command({
   name: 'context',
   description: 'List named clusters, select one for the next commands, or create one with -n',
+  example: 'local -n 127.0.0.1:9876',
   options: {
     name: argument(),
     accessKey: value('a', 'with -n: account for this cluster'),

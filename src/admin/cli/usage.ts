@@ -59,15 +59,52 @@ export function usageText(command: Command): string {
   return `${lines.join('\n')}\n`
 }
 
-/** Formats the overview that `mqadmin` prints without a command. */
-export function overviewText(commands: readonly Command[]): string {
-  const lines = commands.map(command => format('   %-20s %s%n', command.name, command.description))
+/** Formats the usage, followed by the description and the example, which RocketMQ lacks. */
+export function helpText(command: Command): string {
+  const about = wrap(command.description.replace(/\.?$/, '.'), 0).join('\n')
+  return `${usageText(command)}\n${about}\n\nExample:\n  mqadmin ${command.name} ${command.example}\n`
+}
+
+/** The output of `mqadmin --help`. With the next prompt, it fits 24 lines of 80 columns. */
+export const EVERYDAY_HELP = `Usage: mqadmin <command> [-n <name servers>] [--format json] [options]
+
+Cluster    check               Is all well? Name each problem and its remedy
+           clusterList         Show the clusters and their brokers
+           raftStatus          Show the leader and the members of each group
+Topics     topicList           List the topics
+           updateTopic         Create a topic, or change it
+           topicStatus         Show the offsets of a topic's queues
+Messages   sendMessage         Send a text, or the lines of a file
+           consumeMessage      Read or follow a topic, without affecting groups
+           queryMsgByKey       Find messages by their key
+Consumers  consumerProgress    Show the consumer groups and their lag
+           resetOffsetByTime   Replay or skip the messages of a group
+           resendDeadLetters   Deliver the failed messages of a group again
+
+Start with:  export NAMESRV_ADDR=127.0.0.1:9876    (instead of -n each time)
+             mqadmin check
+
+mqadmin help <command>   Show the options of a command, and an example
+mqadmin help             List all commands by subject: users, backups, scaling
+mqadmin --version        Print the version
+`
+
+/** Commands by their heading. */
+export type Sections = Readonly<Record<string, readonly Command[]>>
+
+/** Formats a list of commands. Their lines and the last line are RocketMQ's. */
+export function overviewText(sections: Sections): string {
+  const lines = Object.entries(sections).flatMap(([heading, commands]) => [
+    `${heading}:\n`,
+    ...commands.map(({ name, description }) => format('   %-20s %s%n', name, description)),
+    '\n'
+  ])
   const own = specsOf(LEDGERMQ_OPTIONS).map(({ long, description }) =>
     format('   --%-18s %s%n', long, description)
   )
   return (
-    `The most commonly used mqadmin commands are:\n${lines.join('')}\n` +
-    `Every command also takes:\n${own.join('')}\n` +
+    `${lines.join('')}Every command also takes:\n${own.join('')}\n` +
+    "See 'mqadmin --help' for the everyday commands, and 'mqadmin help' for all by subject.\n" +
     "See 'mqadmin help <command>' for more information on a specific command.\n"
   )
 }

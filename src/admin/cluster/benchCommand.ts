@@ -23,6 +23,7 @@ const RATES = table(
 export const bench = command({
   name: 'bench',
   description: 'Measure the send and consume throughput and latency of a topic',
+  example: '-s 100 -d 5',
   options: {
     topic: value('t', 'topic to send to; its consumers get these messages (default: a new one)'),
     clusterName: value('c', 'cluster for a new topic (default: the only one)'),

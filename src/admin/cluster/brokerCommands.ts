@@ -10,6 +10,7 @@ import { progressValue, SOURCE, serverValue, settingsText } from '../text/values
 export const brokerStatus = command({
   name: 'brokerStatus',
   description: "Show a broker's runtime statistics",
+  example: '-c RaftCluster',
   options: TARGET,
   async *run(context, target) {
     yield* atEach(context, await context.members(target), async function* (brokerAddr) {
@@ -27,6 +28,7 @@ export const brokerStatus = command({
 export const updateBrokerConfig = command({
   name: 'updateBrokerConfig',
   description: "Change a broker's setting",
+  example: '-c RaftCluster -k fileReservedTime -v 168',
   options: {
     ...TARGET,
     key: required('k', 'name of the setting'),
@@ -79,6 +81,7 @@ export const updateBrokerConfig = command({
 export const getBrokerConfig = command({
   name: 'getBrokerConfig',
   description: "Show a broker's settings",
+  example: '-b 127.0.0.1:30911',
   options: TARGET,
   async *run(context, { brokerAddr: only, clusterName }) {
     const { brokers } = context.admin
@@ -114,6 +117,7 @@ const STATS = table(
 export const brokerConsumeStats = command({
   name: 'brokerConsumeStats',
   description: 'Show the progress of all consumer groups on one broker',
+  example: '-b 127.0.0.1:30911',
   options: {
     brokerAddr: required('b', 'address of the broker, host:port'),
     timeoutMillis: value('t', 'timeout, ms (default 50000)', integer, 50_000),
@@ -147,6 +151,7 @@ function cleanup(
   return command({
     name,
     description,
+    example: '-c RaftCluster',
     options: BROKER_OR_CLUSTER,
     async *run(context, target) {
       yield* atEach(context, await context.members(target), async function* (brokerAddr) {
@@ -182,6 +187,7 @@ const CONTAINER = { brokerContainerAddr: required('c', 'address of the broker co
 export const addBroker = command({
   name: 'addBroker',
   description: 'Start a broker in a broker container',
+  example: '-c 127.0.0.1:10811 -b /etc/ledgermq/broker-b.conf',
   options: {
     ...CONTAINER,
     brokerConfigPath: required('b', "the broker's configuration file on that machine")
@@ -196,6 +202,7 @@ export const addBroker = command({
 export const removeBroker = command({
   name: 'removeBroker',
   description: 'Stop a broker in a broker container',
+  example: '-c 127.0.0.1:10811 -b DefaultCluster:broker-b:0',
   options: {
     ...CONTAINER,
     brokerIdentity: required(

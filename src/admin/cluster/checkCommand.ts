@@ -55,6 +55,7 @@ export const check = command({
   name: 'check',
   description:
     'Check all groups in one line, for monitoring systems. Exit status: 0 fine, 1 warning, 2 critical, 3 unknown',
+  example: '-c RaftCluster',
   options: {
     clusterName: value('c', 'only this cluster'),
     verbose: flag('v', "also list the members' warnings of the last ten minutes")

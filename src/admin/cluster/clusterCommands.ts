@@ -26,6 +26,7 @@ interface Row {
 export const clusterList = command({
   name: 'clusterList',
   description: 'Show the brokers of all clusters',
+  example: '-c RaftCluster',
   options: {
     moreStats: flag('m', 'message counts of yesterday and today'),
     interval: value('i', 'repeat at this interval, seconds', integer, 0),

@@ -43,6 +43,7 @@ const CONFIG_KEYS = [
 export const exportMetadata = command({
   name: 'exportMetadata',
   description: 'Export the topics and consumer groups of a cluster, or of one broker, to a file',
+  example: '-c RaftCluster -f ./export',
   options: {
     ...TARGET,
     ...FILE_PATH,
@@ -85,6 +86,7 @@ export const exportMetadata = command({
 export const exportConfigs = command({
   name: 'exportConfigs',
   description: "Export the most important settings of a cluster's brokers to a file",
+  example: '-c RaftCluster -f ./export',
   options: { clusterName: required('c', 'name of the cluster'), ...FILE_PATH },
   async *run(context, options) {
     const { admin } = context
@@ -111,6 +113,7 @@ export const exportConfigs = command({
 export const exportMetrics = command({
   name: 'exportMetrics',
   description: 'Export the traffic, disk usage and client versions of a cluster to a file',
+  example: '-c RaftCluster -f ./export',
   options: { clusterName: required('c', 'name of the cluster'), ...FILE_PATH },
   async *run(context, options) {
     const { admin } = context

@@ -10,6 +10,7 @@ import { callLeader } from './leaders.ts'
 export const upgradeFeatureLevel = command({
   name: 'upgradeFeatureLevel',
   description: 'Enable the formats of a new version; older versions then cannot run in the group',
+  example: '-c RaftCluster',
   options: {
     ...TARGET,
     level: value('l', 'feature level (default: the highest that the leader supports)', integer)

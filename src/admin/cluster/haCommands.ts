@@ -20,6 +20,7 @@ const SLAVES = table(
 export const haStatus = command({
   name: 'haStatus',
   description: "Show the replication progress of a master's slaves, or of one slave",
+  example: '-c RaftCluster',
   options: { ...TARGET, ...INTERVAL },
   run: (context, options) =>
     inRounds(context, options.interval, () =>
@@ -94,6 +95,7 @@ function statusText(status: ReturnType<typeof statusValue>): string {
 export const getBrokerEpoch = command({
   name: 'getBrokerEpoch',
   description: 'Show the start offset of each master epoch, on every broker',
+  example: '-b RaftNode00',
   options: {
     ...oneOf({
       brokerName: value('b', 'name of a broker group'),

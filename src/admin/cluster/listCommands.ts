@@ -17,6 +17,7 @@ const FILE_NAME = { filename: required('f', 'file with a JSON list of their sett
 export const updateTopicList = command({
   name: 'updateTopicList',
   description: 'Create or change topics from a file',
+  example: '-c RaftCluster -f ./topics.json',
   options: { ...TARGET, ...FILE_NAME },
   async *run(context, { filename, ...target }) {
     const list = CreateTopicListRequestBody.decode(
@@ -39,6 +40,7 @@ export const updateTopicList = command({
 export const updateSubGroupList = command({
   name: 'updateSubGroupList',
   description: 'Create or change consumer groups from a file',
+  example: '-c RaftCluster -f ./groups.json',
   options: { ...TARGET, ...FILE_NAME },
   async *run(context, { filename, ...target }) {
     const list = SubscriptionGroupList.decode(await listAs('groupConfigList', context, filename))

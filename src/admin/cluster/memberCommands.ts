@@ -116,6 +116,7 @@ function leaderLostResponse(error: unknown): RaftResponse {
 export const raftAddMember = command({
   name: 'raftAddMember',
   description: 'Add a running node to a Raft group, and wait until it is a voter',
+  example: '-c RaftCluster -i n3',
   options: {
     ...TARGET,
     nodeId: required('i', 'dLegerSelfId of the new node'),
@@ -138,6 +139,7 @@ export const raftPromote = command({
   name: 'raftPromote',
   description:
     'Turn a running master and its slaves into a Raft group, which elects a new leader by itself; or make a group replace the RocketMQ master that it replicates',
+  example: '-c RaftCluster',
   options: {
     ...TARGET,
     nodeId: value('i', 'the only slave to promote, such as s1 (default: all, one after the other)')
@@ -217,6 +219,7 @@ function memberOf(options: { nodeId: string; raftAddr: string | null; priority: 
 export const raftUpdateMember = command({
   name: 'raftUpdateMember',
   description: 'Change the address or the priority of a member of a Raft group',
+  example: '-c RaftCluster -i n0 -p 1',
   options: {
     ...TARGET,
     nodeId: required('i', 'id of the member'),
@@ -234,6 +237,7 @@ export const raftUpdateMember = command({
 export const raftRemoveMember = command({
   name: 'raftRemoveMember',
   description: 'Remove a node from a Raft group; a leader transfers leadership first',
+  example: '-c RaftCluster -i n3',
   options: { ...TARGET, nodeId: required('i', 'id of the member, running or lost') },
   async *run(context, { nodeId: id, ...target }) {
     yield yield* retryChange(context, target, { op: 'remove', id }, 'unknownMember')
@@ -244,6 +248,7 @@ export const raftRemoveMember = command({
 export const raftTransferLeader = command({
   name: 'raftTransferLeader',
   description: 'Transfer the leadership of a Raft group to another member',
+  example: '-c RaftCluster -i n1',
   options: { ...TARGET, nodeId: value('i', 'id of the new leader (default: the best follower)') },
   async *run(context, { nodeId, ...target }) {
     const node = await groupNode(context, target)
@@ -255,6 +260,7 @@ export const raftTransferLeader = command({
 export const raftWriteOff = command({
   name: 'raftWriteOff',
   description: 'Give up damaged or deleted entries that no member has, and list their messages',
+  example: '-c RaftCluster -d',
   options: { ...TARGET, dryRun: flag('d', 'only list what would be written off') },
   async *run(context, options) {
     const { caller } = context.admin
@@ -277,6 +283,7 @@ export const raftWriteOff = command({
 export const raftForceRecover = command({
   name: 'raftForceRecover',
   description: 'Let a Raft group recover without voters whose disks are lost; may lose messages',
+  example: '-b 127.0.0.1:30921 -i n0',
   options: {
     brokerAddr: required('b', 'address of one remaining broker; repeat for each of them'),
     nodeIds: required('i', 'ids of the lost voters, separated by commas', commaList)

@@ -35,6 +35,7 @@ const BROKER_NAME = { brokerName: required('b', 'name of the broker group') }
 export const updateKvConfig = command({
   name: 'updateKvConfig',
   description: 'Create or change a key in the name servers',
+  example: '-s owners -k Orders -v shop',
   options: { ...ENTRY, value: required('v', 'its value') },
   async *run({ admin }, { namespace, key, value }) {
     await admin.nameServers.putKv(namespace, key, value)
@@ -46,6 +47,7 @@ export const updateKvConfig = command({
 export const deleteKvConfig = command({
   name: 'deleteKvConfig',
   description: 'Delete a key from the name servers',
+  example: '-s owners -k Orders',
   options: ENTRY,
   async *run(context, { namespace, key }) {
     if ((await deleteEntry(context, namespace, key)) === null)
@@ -58,6 +60,7 @@ export const deleteKvConfig = command({
 export const wipeWritePerm = command({
   name: 'wipeWritePerm',
   description: "Revoke a broker group's write permission in the routes, until addWritePerm",
+  example: '-b RaftNode00',
   options: { ...BROKER_NAME, force: flag('f', 'proceed even if the group has recurring jobs') },
   async *run(context, { brokerName, force }) {
     if (!force) await checkNoRecurringJobs(context, brokerName)
@@ -93,6 +96,7 @@ async function checkNoRecurringJobs(context: CommandContext, name: string): Prom
 export const addWritePerm = command({
   name: 'addWritePerm',
   description: "Restore a broker group's write permission in the routes, and cancel its drain",
+  example: '-b RaftNode00',
   options: BROKER_NAME,
   run: (context, { brokerName }) => changeWritePerm(context, brokerName, 'addWritePerm'),
   text: result => `add ${writePermText(result)}`
@@ -169,6 +173,7 @@ async function warnOfOrderedTopics(context: CommandContext, name: string): Promi
 export const removeBrokerGroup = command({
   name: 'removeBrokerGroup',
   description: 'Remove a broker group from its cluster, after it was drained and stopped',
+  example: '-b RaftNode00',
   options: { ...BROKER_NAME, force: flag('f', 'remove it without a drain, and lose what it owes') },
   async *run(context, { brokerName, force }) {
     const { nameServers, caller } = context.admin
@@ -216,6 +221,7 @@ function writePermText({ brokerName, namesrvAddr, topics }: WritePermChange): st
 export const getNamesrvConfig = command({
   name: 'getNamesrvConfig',
   description: "Show the name servers' settings",
+  example: '-n 127.0.0.1:9876',
   options: {},
   run: context =>
     atEach(context, context.admin.nameServers.addresses, async function* (namesrvAddr) {
@@ -227,6 +233,7 @@ export const getNamesrvConfig = command({
 export const updateNamesrvConfig = command({
   name: 'updateNamesrvConfig',
   description: "Change the name servers' setting",
+  example: '-k orderMessageEnable -v true',
   options: { key: required('k', 'name of the setting'), value: required('v', 'its new value') },
   async *run({ admin: { nameServers } }, { key, value }) {
     const remark = await nameServers.updateConfig(key, value)

@@ -20,6 +20,7 @@ const MEMBERS = table(
 export const raftStatus = command({
   name: 'raftStatus',
   description: 'Show the members of a Raft group, its leader and their progress',
+  example: '-c RaftCluster',
   options: { ...TARGET, interval: value('r', 'repeat at this interval, seconds', integer, 0) },
   run: (context, { brokerAddr, clusterName, interval }) =>
     inRounds(context, interval, async function* () {

@@ -15,6 +15,7 @@ export const report = command({
   name: 'report',
   description:
     'Write one archive for a bug report: versions, settings, status and logs, without messages and secrets',
+  example: '-f ./report.zip',
   options: {
     clusterName: value('c', 'only this cluster'),
     file: value('f', 'archive to write (default ledgermq-report-<time>.zip)'),

@@ -18,6 +18,7 @@ const ROUNDS = table(
 export const checkMsgSendRT = command({
   name: 'checkMsgSendRT',
   description: "Measure the send latency of a topic's queues",
+  example: '-t TopicTest -a 10',
   options: {
     topic: required('t', 'topic to send to'),
     amount: value('a', 'number of messages (default 100)', integer, 100),
@@ -59,6 +60,7 @@ export const checkMsgSendRT = command({
 export const sendMsgStatus = command({
   name: 'sendMsgStatus',
   description: 'Send messages to a broker group, and show the result and latency of each',
+  example: '-b RaftNode00 -c 5',
   options: {
     brokerName: required('b', 'name of the broker group, which is a topic too'),
     messageSize: value('s', 'bytes of each message (default 128)', integer, 128),
@@ -89,6 +91,7 @@ export const sendMsgStatus = command({
 export const clusterRT = command({
   name: 'clusterRT',
   description: 'Measure the send latency of all clusters repeatedly',
+  example: '-a 10 -r 1',
   options: {
     amount: value('a', 'messages to each broker group (default 100)', integer, 100),
     size: value('s', 'bytes of each message (default 128)', integer, 128),

@@ -52,6 +52,7 @@ export const siteTakeOver = command({
   name: 'siteTakeOver',
   description:
     'Fail over to the slave in a second site: without loss if the first site responds, else with the data that the slave has',
+  example: '-b 10.0.1.11:10911',
   options: {
     ...TARGET_OPTIONS,
     confirm: flag('y', 'Proceed even if the first site does not respond.')
@@ -77,6 +78,7 @@ export const siteFailback = command({
   name: 'siteFailback',
   description:
     'Fail back to the first site without loss, and show the messages that it quarantined',
+  example: '-b 10.0.0.11:10911',
   options: TARGET_OPTIONS,
   run: (context, options) =>
     emitted<GroupEvent>(emit =>

@@ -21,6 +21,7 @@ const STATS = table(
 export const statsAll = command({
   name: 'statsAll',
   description: 'Show the traffic of topics and consumer groups',
+  example: '-t Orders',
   options: {
     activeTopic: flag('a', 'only topics that have traffic'),
     topic: value('t', 'only this topic')
@@ -106,6 +107,7 @@ async function accumulation(
 export const queryCq = command({
   name: 'queryCq',
   description: 'Show entries of a consume queue',
+  example: '-t Orders -q 0 -i 0',
   options: {
     topic: required('t', 'name of the topic'),
     queue: required('q', 'number of the queue', integer),

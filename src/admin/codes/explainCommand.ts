@@ -7,6 +7,7 @@ import { logCodes } from './index.ts'
 export const explainCode = command({
   name: 'explainCode',
   description: 'Explain the code of a WARN or ERROR log line, and its remedy',
+  example: 'LMQ4039',
   options: { code: argument() },
   async *run(_, { code: requested }) {
     if (requested === null)

@@ -31,6 +31,7 @@ export const drainBrokerGroup = command({
   name: 'drainBrokerGroup',
   description:
     'Move or await all that a broker group owes, so that it can be removed. Repeat it to resume; addWritePerm cancels it',
+  example: '-b RaftNode00 --timeout 600',
   options: {
     brokerName: required('b', 'name of the broker group'),
     dryRun: flag('', 'only show what the group owes'),

@@ -7,6 +7,7 @@ import { atEach } from '../cli/reach.ts'
 export const setConsumeMode = command({
   name: 'setConsumeMode',
   description: 'Let a group read a topic by PULL or by POP',
+  example: '-c RaftCluster -t Orders -g shipping -m POP',
   options: {
     ...TARGET,
     topicName: required('t', 'name of the topic'),

@@ -15,6 +15,7 @@ const FILES = table('%-10s %-40s %-20s %s%n', '#Index|#ClientId|#Version|#Consum
 export const consumerStatus = command({
   name: 'consumerStatus',
   description: "Show the state of a consumer group's members",
+  example: '-g billing -i 10.0.0.21@4711',
   options: {
     consumerGroup: required('g', 'name of the consumer group'),
     clientId: value('i', 'client id of one member (default: all, each into a file)'),

@@ -19,6 +19,7 @@ import { routeOrNull } from '../topics/topicQueries.ts'
 export const updateSubGroup = command({
   name: 'updateSubGroup',
   description: 'Create a consumer group or change it',
+  example: '-c RaftCluster -g shipping -r 5',
   options: {
     ...TARGET,
     groupName: required('g', 'name of the consumer group'),
@@ -80,6 +81,7 @@ function parseRetryPolicy(text: string): GroupRetryPolicy {
 export const deleteSubGroup = command({
   name: 'deleteSubGroup',
   description: 'Delete a consumer group',
+  example: '-c RaftCluster -g shipping',
   options: {
     ...TARGET,
     groupName: required('g', 'name of the consumer group'),
@@ -128,6 +130,7 @@ async function hasGroupState(
 export const getConsumerConfig = command({
   name: 'getConsumerConfig',
   description: "Show a consumer group's settings on every broker",
+  example: '-g shipping',
   options: { groupName: required('g', 'name of the consumer group') },
   async *run(context, { groupName }) {
     const groups = new Map((await context.groups(null)).map(each => [anyAddress(each)!, each]))
@@ -201,6 +204,7 @@ function clientValue(client: ConsumerConnection['connectionSet'][number]) {
 export const consumerConnection = command({
   name: 'consumerConnection',
   description: 'Show the connections and subscriptions of a consumer group',
+  example: '-g billing',
   options: {
     consumerGroup: required('g', 'name of the consumer group'),
     brokerAddr: value('b', 'query this broker, host:port')
@@ -226,6 +230,7 @@ export const consumerConnection = command({
 export const producerConnection = command({
   name: 'producerConnection',
   description: 'Show the connections of a producer group',
+  example: '-g checkout -t Orders',
   options: {
     producerGroup: required('g', 'name of the producer group'),
     topic: required('t', 'a topic that it sends to')
@@ -243,6 +248,7 @@ export const producerConnection = command({
 export const producers = command({
   name: 'producer',
   description: 'Show all producers that are connected to a broker',
+  example: '-b 127.0.0.1:30911',
   options: { broker: required('b', 'address of the broker, host:port') },
   async *run({ admin }, { broker }) {
     for (const [group, members] of await admin.brokers.producers(broker))

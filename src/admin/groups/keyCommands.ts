@@ -131,6 +131,7 @@ const KEY_OPTIONS = {
 export const skipKey = command({
   name: 'skipKey',
   description: 'Dead-letter the first unacknowledged message of a key',
+  example: '-g billing -t Orders -k customer-42',
   options: KEY_OPTIONS,
   routedBy: ({ topic }) => topic,
   run: (context, key) => changeKey(context, { ...key, action: 'SKIP' }),
@@ -140,6 +141,7 @@ export const skipKey = command({
 export const retryKey = command({
   name: 'retryKey',
   description: 'Redeliver the first unacknowledged message of a key now, and reset its retry count',
+  example: '-g billing -t Orders -k customer-42',
   options: KEY_OPTIONS,
   routedBy: ({ topic }) => topic,
   run: (context, key) => changeKey(context, { ...key, action: 'RETRY' }),
@@ -149,6 +151,7 @@ export const retryKey = command({
 export const rewindKey = command({
   name: 'rewindKey',
   description: 'Redeliver the messages of a key, starting at a timestamp',
+  example: '-g billing -t Orders -k customer-42 -s 2026-12-24T18:30:00Z',
   options: { ...KEY_OPTIONS, timestamp: required('s', TIME_FORMATS, timestamp) },
   routedBy: ({ topic }) => topic,
   run: (context, key) => changeKey(context, { ...key, action: 'REWIND' }),

@@ -41,6 +41,7 @@ export const startMonitoring = command({
   name: 'startMonitoring',
   description:
     'Report lag and problems of all connected consumer groups every minute, until Ctrl-C',
+  example: '-n 127.0.0.1:9876',
   options: {},
   async *run(context) {
     const nextEventOffsets = new Map<string, number>()

@@ -47,6 +47,7 @@ interface Reset {
 export const resetOffsetByTime = command({
   name: 'resetOffsetByTime',
   description: "Set a consumer group's offsets by time",
+  example: '-g shipping -t Orders -s 2026-12-24T18:30:00Z',
   options: {
     ...RESET_OPTIONS,
     timestamp: required('s', `now, ${TIME_FORMATS}`),
@@ -105,6 +106,7 @@ function offsetAt(
 export const skipAccumulatedMessage = command({
   name: 'skipAccumulatedMessage',
   description: 'Skip the backlog of a consumer group',
+  example: '-g shipping -t Orders',
   options: { ...RESET_OPTIONS, ...ROUTE },
   routedBy: ({ topic, cluster }) => cluster ?? topic,
   async *run(context, { group, topic, force: isForce, cluster }) {
@@ -180,6 +182,7 @@ async function offsetsOrDefaults(
 export const cloneGroupOffset = command({
   name: 'cloneGroupOffset',
   description: "Copy a consumer group's offsets to another group",
+  example: '-s billing -d shipping -t Orders',
   options: {
     srcGroup: required('s', 'group to copy from'),
     destGroup: required('d', 'group to copy to'),

@@ -41,6 +41,7 @@ function queuesTable(withClient: boolean) {
 export const consumerProgress = command({
   name: 'consumerProgress',
   description: 'Show the progress of consumer groups',
+  example: '-g billing',
   options: {
     groupName: value('g', 'one consumer group (default: all)'),
     showClientIP: value(

@@ -30,6 +30,7 @@ type Selection = Values<typeof OPTIONS>
 export const consumeMessage = command({
   name: 'consumeMessage',
   description: 'Read some messages of a topic',
+  example: '-t Orders -c 10',
   options: OPTIONS,
   routedBy: ({ topic, brokerName }) => (brokerName === null ? topic : undefined),
   async *run(context, options) {

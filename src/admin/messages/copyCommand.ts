@@ -10,6 +10,7 @@ export const copyMessages = command({
   name: 'copyMessages',
   description:
     'Send the messages of a topic to another cluster, such as those of a restored backup: body, keys, tag and properties',
+  example: '-t Orders -d 10.0.1.11:9876',
   options: {
     topic: required('t', 'name of the topic, which both clusters have'),
     destination: required(

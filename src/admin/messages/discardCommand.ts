@@ -9,6 +9,7 @@ import { commitResolved, deadLetterById, deadLetterQueues, leaderOf } from './re
 export const discardDeadLetters = command({
   name: 'discardDeadLetters',
   description: 'Resolve dead letters without delivering them again',
+  example: '-g billing -e now',
   options: {
     groupName: required('g', 'consumer group'),
     ...oneOf({

@@ -26,6 +26,7 @@ function selectorOf({ msgId, key }: Values<typeof MESSAGE>) {
 export const listRepeatingJobs = command({
   name: 'listRepeatingJobs',
   description: 'List recurring jobs with their next ticks',
+  example: '-t Orders',
   options: { topic: value('t', 'topic (default: all)') },
   routedBy: ({ topic }) => topic,
   async *run({ admin }, options) {
@@ -45,6 +46,7 @@ export const listRepeatingJobs = command({
 export const removeRepeatingJob = command({
   name: 'removeRepeatingJob',
   description: 'Remove a recurring job',
+  example: '-t Orders -j daily-report',
   options: {
     topic: required('t', 'topic'),
     ...oneOf({
@@ -65,6 +67,7 @@ export const removeRepeatingJob = command({
 export const cancelMessage = command({
   name: 'cancelMessage',
   description: 'Cancel messages that are delayed, waiting for a retry or still queued',
+  example: '-t Orders -k order-1001',
   options: MESSAGE,
   routedBy: ({ topic }) => topic,
   async *run({ admin }, options) {
@@ -81,6 +84,7 @@ export const cancelMessage = command({
 export const deliverMessageNow = command({
   name: 'deliverMessageNow',
   description: 'Deliver messages that are delayed or waiting for a retry now',
+  example: '-t Orders -k order-1001',
   options: MESSAGE,
   routedBy: ({ topic }) => topic,
   async *run({ admin }, options) {

@@ -28,6 +28,7 @@ const FOUND = table('%-50s %4s %40s%n', '#Message ID|#QID|#Offset')
 export const queryMsgById = command({
   name: 'queryMsgById',
   description: 'Show messages by their offset message ids',
+  example: '-i 7F000001000078BF0000000000001A2C -f UTF-8',
   options: {
     msgId: required('i', 'offset message ids, separated by commas', commaList),
     topic: value('t', 'topic of the message; with it, -i also takes unique ids'),
@@ -109,6 +110,7 @@ function consumedText(result: Awaited<ReturnType<typeof consumeDirectly>>): stri
 export const queryMsgByKey = command({
   name: 'queryMsgByKey',
   description: 'Find messages by their key',
+  example: '-t Orders -k order-1001',
   options: {
     ...TOPIC,
     msgKey: required('k', 'the key'),
@@ -152,6 +154,7 @@ export const queryMsgByKey = command({
 export const queryMsgByUniqueKey = command({
   name: 'queryMsgByUniqueKey',
   description: 'Show a message by its unique id',
+  example: '-t Orders -i 0A000015126718B4AAC27A3F5E010000',
   options: {
     msgId: required('i', 'unique id that the producer assigned to the message'),
     ...TOPIC,
@@ -176,6 +179,7 @@ export const queryMsgByUniqueKey = command({
 export const queryMsgByOffset = command({
   name: 'queryMsgByOffset',
   description: 'Show the message at a queue offset',
+  example: '-t Orders -b RaftNode00 -i 0 -o 0',
   options: {
     ...TOPIC,
     brokerName: required('b', 'broker group of the queue'),

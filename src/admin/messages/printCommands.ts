@@ -61,6 +61,7 @@ export async function offsetRange(
 export const printMsg = command({
   name: 'printMsg',
   description: 'Print the messages of a topic',
+  example: '-t Orders -s paid',
   options: {
     topic: required('t', 'name of the topic'),
     ...CHARSET,
@@ -153,6 +154,7 @@ export async function* pullsOf(
 export const printMsgByQueue = command({
   name: 'printMsgByQueue',
   description: 'Print or count the messages of a queue',
+  example: '-t Orders -a RaftNode00 -i 0 -p true -f true',
   options: {
     topic: required('t', 'name of the topic'),
     brokerName: required('a', 'broker group of the queue'),

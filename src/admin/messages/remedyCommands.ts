@@ -27,6 +27,7 @@ interface MessageRef {
 export const retryMessage = command({
   name: 'retryMessage',
   description: 'Deliver a message that waits for its next retry now',
+  example: '-t Orders -g billing -i 0A000015126718B4AAC27A3F5E010000',
   options: OPTIONS,
   routedBy: ({ topic }) => topic,
   async *run({ admin }, { topic, group, msgId: uniqueKey }) {
@@ -43,6 +44,7 @@ export const retryMessage = command({
 export const skipMessage = command({
   name: 'skipMessage',
   description: 'Drop the pending retry of a message, or dead-letter a stuck message',
+  example: '-t Orders -g billing -i 0A000015126718B4AAC27A3F5E010000',
   options: OPTIONS,
   routedBy: ({ topic }) => topic,
   async *run({ admin }, { topic, group, msgId: uniqueKey }) {
@@ -62,6 +64,7 @@ export const skipMessage = command({
 export const abortMessage = command({
   name: 'abortMessage',
   description: 'Interrupt the handler that runs a message, and dead-letter the message',
+  example: '-t Orders -g billing -i 0A000015126718B4AAC27A3F5E010000 -r hanging',
   options: { ...OPTIONS, reason: value('r', 'reason to record with the dead letter') },
   routedBy: ({ topic }) => topic,
   async *run({ admin }, { topic, group, msgId, reason }) {
@@ -75,6 +78,7 @@ export const abortMessage = command({
 export const resendMessage = command({
   name: 'resendMessage',
   description: 'Deliver a dead letter, or a message that waits for a retry, with all retries',
+  example: '-t Orders -g billing -i 0A000015126718B4AAC27A3F5E010000',
   options: { ...OPTIONS, body: value('p', 'corrected body (default: its own)') },
   async *run(context, { topic, group, msgId: uniqueKey, body }) {
     const { admin } = context

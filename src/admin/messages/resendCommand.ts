@@ -7,6 +7,7 @@ import { commitResolved } from './resolvedLetters.ts'
 export const resendDeadLetters = command({
   name: 'resendDeadLetters',
   description: 'Deliver dead letters to their consumer group again',
+  example: '-g billing',
   options: {
     groupName: required('g', 'consumer group'),
     msgId: value('i', 'offset message ids, separated by commas (default: all not resent yet)')

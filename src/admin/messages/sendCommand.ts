@@ -35,6 +35,7 @@ const OPTIONS = {
 export const sendMessage = command({
   name: 'sendMessage',
   description: 'Send messages',
+  example: '-t Orders -k order-1001 -c paid -p hello',
   options: OPTIONS,
   async *run(context, options) {
     const { broker, body, count, file } = options

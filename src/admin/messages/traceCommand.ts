@@ -13,6 +13,7 @@ const CONSUMED = table(LINE, '#Type|#ConsumerGroup|#ClientHost|#ConsumerTime|#Co
 export const queryMsgTraceById = command({
   name: 'queryMsgTraceById',
   description: 'Show the trace of a message: its producer and its consumers',
+  example: '-i 0A000015126718B4AAC27A3F5E010000',
   options: {
     msgId: required('i', 'id that the producer assigned to the message'),
     traceTopic: value('t', 'topic of the traces (default RMQ_SYS_TRACE_TOPIC)'),

@@ -15,6 +15,7 @@ const STATES = new Map([
 export const abandonedTransactions = command({
   name: 'abandonedTransactions',
   description: 'List the transactions that no producer has decided, and resume or discard them',
+  example: '-t Orders',
   options: {
     topic: value('t', 'only those of this topic'),
     producerGroup: value('g', 'only those of this producer group'),

@@ -56,6 +56,7 @@ const BROKERS = table(
 export const getBrokerLiteInfo = command({
   name: 'getBrokerLiteInfo',
   description: 'Show how many lite topics and subscriptions a broker has',
+  example: '-c RaftCluster -d',
   options: { ...TARGET, showDetail: flag('d', 'show parent topics and groups too') },
   async *run(context, options) {
     yield* atEach(context, context.targets(options), async function* (brokerAddr) {
@@ -92,6 +93,7 @@ const PARENTS = table(
 export const getParentTopicInfo = command({
   name: 'getParentTopicInfo',
   description: 'Show the lite topics and groups of a parent topic',
+  example: '-p Chats',
   options: PARENT,
   routedBy: ({ parentTopic }) => parentTopic,
   run: (context, { parentTopic: topic }) =>
@@ -113,6 +115,7 @@ const TOPICS = table(
 export const getLiteTopicInfo = command({
   name: 'getLiteTopicInfo',
   description: 'Show offsets and subscribers of a lite topic',
+  example: '-p Chats -l chat-17 -s',
   options: {
     ...PARENT,
     liteTopic: required('l', 'lite topic'),
@@ -163,6 +166,7 @@ const CLIENTS = table(
 export const getLiteClientInfo = command({
   name: 'getLiteClientInfo',
   description: 'Show the lite topics to which a client subscribes',
+  example: '-p Chats -g agents -c 10.0.0.21@4711 -s',
   options: {
     ...PARENT,
     ...GROUP,
@@ -204,6 +208,7 @@ const LAGS = table('%-6s %-40s %-12s %-30s%n', 'NO|Lite Topic|Lag Count|Unconsum
 export const getLiteGroupInfo = command({
   name: 'getLiteGroupInfo',
   description: 'Show the lag of a group in its lite topics',
+  example: '-p Chats -g agents',
   options: {
     ...PARENT,
     ...GROUP,
@@ -272,6 +277,7 @@ export const getLiteGroupInfo = command({
 export const triggerLiteDispatch = command({
   name: 'triggerLiteDispatch',
   description: 'Make clients poll all their lite topics again',
+  example: '-p Chats -g agents',
   options: {
     ...PARENT,
     ...GROUP,
@@ -304,6 +310,7 @@ const ENGINES = new Map([
 export const switchTimerEngine = command({
   name: 'switchTimerEngine',
   description: 'Choose the storage engine for timer messages, for brokers of RocketMQ 5.5',
+  example: '-b 10.0.1.11:10911 -e F',
   options: { ...TARGET, engineType: required('e', 'R: RocksDB timeline, F: file time wheel') },
   async *run(context, options) {
     const engine = ENGINES.get(options.engineType)

@@ -24,6 +24,7 @@ export const spreadTopics = command({
   name: 'spreadTopics',
   description:
     "Copy a cluster's topics to a new broker group, and rebalance the queues of static topics",
+  example: '-b RaftNode01',
   options: { brokerName: required('b', 'name of the new broker group') },
   routedBy: ({ brokerName }) => brokerName,
   run: (context, { brokerName }) => spreadTo(context, brokerName),

@@ -53,6 +53,7 @@ const OPTIONS = {
 export const updateStaticTopic = command({
   name: 'updateStaticTopic',
   description: 'Create a static topic, which has a fixed number of queues, or add queues to it',
+  example: '-c RaftCluster -t Payments -qn 8',
   options: { ...OPTIONS, totalQueueNum: required('qn', 'total number of queues', integer) },
   routedBy: ({ topic }) => topic,
   async *run(context, options) {
@@ -70,6 +71,7 @@ export const updateStaticTopic = command({
 export const remappingStaticTopic = command({
   name: 'remappingStaticTopic',
   description: 'Move queues of a static topic, so that these broker groups share them evenly',
+  example: '-c RaftCluster -t Payments',
   options: OPTIONS,
   routedBy: ({ topic }) => topic,
   async *run(context, options) {

@@ -32,6 +32,7 @@ export function topicConfigText(config: TopicConfig): string {
 export const updateTopic = command({
   name: 'updateTopic',
   description: 'Create a topic or change it',
+  example: '-c RaftCluster -t Orders -r 8 -w 8',
   options: {
     ...TARGET,
     ...TOPIC,
@@ -130,6 +131,7 @@ async function storeOrderConf(
 export const deleteTopic = command({
   name: 'deleteTopic',
   description: 'Delete a topic from the brokers of a cluster and from the name servers',
+  example: '-c RaftCluster -t TopicTest',
   options: { ...TOPIC, clusterName: required('c', 'name of the cluster') },
   async *run(context, { topic, clusterName }) {
     const groups = groupsIn(await context.admin.nameServers.membership(), clusterName)
@@ -177,6 +179,7 @@ export function deletedTopicText(topic: string, cluster: string): string {
 export const updateTopicPerm = command({
   name: 'updateTopicPerm',
   description: "Change a topic's permission",
+  example: '-c RaftCluster -t TopicTest -p 4',
   options: {
     ...TARGET,
     ...TOPIC,
@@ -215,6 +218,7 @@ export const updateTopicPerm = command({
 export const updateOrderConf = command({
   name: 'updateOrderConf',
   description: "Read or change the name servers' entry of an ordered topic",
+  example: '-t Orders -m get',
   options: {
     ...TOPIC,
     method: required('m', 'put, get or delete'),

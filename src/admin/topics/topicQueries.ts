@@ -43,6 +43,7 @@ const TOPICS = table(
 export const topicRoute = command({
   name: 'topicRoute',
   description: 'Show the route of a topic',
+  example: '-t Orders',
   options: { ...TOPIC, list: flag('l', 'Use list format to print data') },
   async *run({ admin }, { topic }) {
     yield routeValue(await admin.nameServers.route(topic))
@@ -65,6 +66,7 @@ function routeListText({ brokerDatas, queueDatas }: RouteValue): string {
 export const topicStatus = command({
   name: 'topicStatus',
   description: "Show the offsets of a topic's queues",
+  example: '-t Orders',
   options: { ...TOPIC, ...ROUTE },
   routedBy: ({ topic, cluster }) => cluster ?? topic,
   async *run(context, { topic, cluster }) {
@@ -89,6 +91,7 @@ export const topicStatus = command({
 export const topicClusterList = command({
   name: 'topicClusterList',
   description: 'Show the clusters that hold a topic',
+  example: '-t Orders',
   options: TOPIC,
   async *run({ admin }, { topic }) {
     yield* clustersOf(await admin.route(topic))
@@ -99,6 +102,7 @@ export const topicClusterList = command({
 export const topicList = command({
   name: 'topicList',
   description: 'Show all topics',
+  example: '-n 127.0.0.1:9876',
   options: { clusterModel: flag('c', 'with the cluster and the consumer groups of each topic') },
   routedBy: () => null,
   async *run(context, { clusterModel }) {
@@ -145,6 +149,7 @@ export async function routeOrNull(context: WithAdmin, name: string): Promise<Top
 export const allocateMQ = command({
   name: 'allocateMQ',
   description: 'Compute how consumers would share a topic',
+  example: '-t Orders -i 10.0.0.21,10.0.0.22',
   options: { ...TOPIC, ipList: required('i', 'the consumers, separated by commas', nameList) },
   async *run({ admin }, { topic, ipList }) {
     const queues = javaQueueOrder(subscribeQueues(await admin.route(topic)), queue => queue)

@@ -70,6 +70,7 @@ export const backup = command({
   name: 'backup',
   description:
     'Back up running broker groups: messages, topics, groups and offsets. Later runs are incremental.',
+  example: '-c RaftCluster -d /var/backups/ledgermq -l 7',
   options: {
     ...oneOf({
       brokerAddr: value('b', 'member to copy from, host:port'),
@@ -160,6 +161,7 @@ export const restore = command({
   name: 'restore',
   description:
     'Create a new broker from a backup. It is the first member of a new group: see docs/operating/backup.md.',
+  example: '-d /var/backups/ledgermq -c /etc/ledgermq/broker.conf -y',
   options: {
     directory: required('d', `the backup location, or objectStoreBucket: ${LOCATION_HELP}`),
     configFile: required(

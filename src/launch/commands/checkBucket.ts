@@ -10,6 +10,7 @@ export const checkBucket = command({
   name: 'checkBucket',
   description:
     'Probe whether an object store is suitable for tiered storage or backups. Writes and deletes a few small objects.',
+  example: '-d s3://history/mq',
   options: {
     ...oneOf({
       configFile: value('c', "A broker's configuration file: probe its objectStoreBucket."),

@@ -66,6 +66,7 @@ export const migrateCommand = command({
   name: 'migrate',
   description:
     'Replace a running RocketMQ master, DLedger group or controller group, in the steps check, copy, verify and cutover; undo it with rollback; show its status. See docs/start/migration.md.',
+  example: 'check -b 10.0.1.11:10911',
   options: { step: argument(), ...OPTIONS },
   async *run(context, options) {
     const step = options.step ?? ''

@@ -46,6 +46,7 @@ export const checkStoreCommand = command({
   name: 'checkStore',
   description:
     'Check the whole store of a stopped broker. Reports damage, and what a start would do about it.',
+  example: '-p /var/lib/ledgermq/store',
   options: {
     ...PATH,
     rebuild: flag('r', 'Rebuild damaged queues and key index from the log.'),
@@ -87,6 +88,7 @@ export const raftRestoreCommand = command({
   name: 'raftRestore',
   description:
     'Create a new group from one stopped broker of a group whose other disks are lost. Last resort: see docs/operating/raft.md.',
+  example: '-p /var/lib/ledgermq/store -i n0 -a 10.0.0.11:40911 -y',
   options: {
     ...PATH,
     selfId: required('i', 'Id of this broker in the group (dLegerSelfId).'),
@@ -129,6 +131,7 @@ export const importStoreCommand = command({
   name: 'importStore',
   description:
     'Import messages, topics, groups and offsets of a stopped RocketMQ broker into the store of a new one: see docs/start/migration.md.',
+  example: '-s /home/rocketmq/store -c /etc/ledgermq/broker.conf -y',
   options: {
     source: required('s', 'storePathRootDir of the RocketMQ broker. It is not modified.'),
     commitLog: value(
@@ -192,6 +195,7 @@ export const exportStoreCommand = command({
   name: 'exportStore',
   description:
     'Export the data of a group to the RocketMQ broker that it replaced, so that this broker can start again: see docs/start/migration.md.',
+  example: '-s /home/rocketmq/store -b 127.0.0.1:30911',
   options: {
     source: required('s', 'storePathRootDir of the RocketMQ broker, which must be stopped.'),
     commitLog: value(

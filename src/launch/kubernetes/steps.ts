@@ -33,6 +33,7 @@ export function chartSteps(api: KubernetesApi): Command[] {
     command({
       name,
       description,
+      example: '',
       options: {},
       async *run(context) {
         const text = context.io.env['LEDGERMQ_PLAN']
@@ -51,6 +52,7 @@ export function chartSteps(api: KubernetesApi): Command[] {
     command({
       name: 'address',
       description: "Print the address of a Service's load balancer as soon as it has one",
+      example: '-s ledgermq-proxy',
       options: { service: required('s', 'name of the Service') },
       async *run(context, { service }) {
         yield await addressOf(context, api, service)

@@ -6,14 +6,18 @@ const LENGTH_MIN = 6
 const LENGTH_MAX = 64
 
 /** Returns the name that was probably meant; null if none is similar. */
-export function nearestName(name: string, names: readonly string[]): string | null {
+export function nearestName(
+  name: string,
+  names: readonly string[],
+  lengthMin = LENGTH_MIN
+): string | null {
   if (name.length > LENGTH_MAX) return null
   const target = name.toLowerCase()
   let nearest: string | null = null
   let fewest = EDITS_MAX + 1
   for (const known of names) {
     const edits = distance(target, known.toLowerCase(), fewest)
-    if (edits < fewest && (edits === 0 || name.length >= LENGTH_MIN)) {
+    if (edits < fewest && (edits === 0 || name.length >= lengthMin)) {
       nearest = known
       fewest = edits
     }

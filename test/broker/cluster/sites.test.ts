@@ -5,6 +5,7 @@ import { findings } from '../../../src/broker/admin/conditions/index.ts'
 import { connect } from '../../../src/client/index.ts'
 import { silentLogger } from '../../../src/platform/index.ts'
 import { RequestCode, ResponseCode } from '../../../src/protocol/index.ts'
+import { exampleOf } from '../../admin/examples.ts'
 import { serving, startBroker, TestClient, until } from '../helpers.ts'
 import { caughtUp } from './masterAndSlave.ts'
 import { SLAVE, TwoSites } from './twoSites.ts'
@@ -49,7 +50,7 @@ t.test('a site that is cut off stops before the other one writes, and leads agai
   t.equal(sites.of(SLAVE).store.tables.consumerOffset('G', 'T', 0), 1)
 
   sites.cut(false)
-  const back = await sites.mqadmin('siteFailback', '-b', sites.of('n0').address)
+  const back = await sites.mqadmin(...exampleOf('siteFailback', { b: sites.of('n0').address }))
   t.match(back, { status: 0, text: /n0 leads\. The move has lost nothing/ })
   t.strictSame(sites.voters('n0'), ['n0'])
   t.strictSame(await sites.bodies('n0'), ['both', 'second site'])
