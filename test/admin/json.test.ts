@@ -100,3 +100,32 @@ t.test('results are printed as they come, and completely after a failure', async
     t.strictSame([out, errors], [all, ['mqadmin failing: lost\n']])
   }
 })
+
+t.test('on a terminal, the prompt begins a new line after any output', async t => {
+  for (const [isTerminal, text, expected] of [
+    [true, 'success', '\n'],
+    [true, 'success\n', ''],
+    [false, 'success', '']
+  ] as const) {
+    const [out, err]: [string[], string[]] = [[], []]
+    const io = {
+      stdout: (part: string) => void out.push(part),
+      stderr: (part: string) => void err.push(part),
+      env: {},
+      platform,
+      isTerminal
+    }
+    const printing = command({
+      name: 'printing',
+      description: '',
+      example: '',
+      options: {},
+      async *run() {
+        yield 1
+      },
+      text: () => text
+    })
+    await runMqadmin(['printing'], io, [printing])
+    t.strictSame([out.join(''), err.join('')], [text, expected])
+  }
+})

@@ -114,6 +114,7 @@ export class CommandContext {
   #admin: Admin | null = null
   #progressMs: number
   #hasBar = false
+  #isMidLine = false
 
   constructor(io: CommandIo, invocation: Invocation) {
     this.io = io
@@ -178,7 +179,9 @@ export class CommandContext {
   /** Writes to stdout. Only the runner calls it: commands yield results. */
   write(text: string): void {
     this.#endProgress()
-    if (text !== '') this.io.stdout(text)
+    if (text === '') return
+    this.io.stdout(text)
+    this.#isMidLine = !text.endsWith('\n')
   }
 
   /** Writes a file and creates its directory if necessary. Returns its path. */
@@ -262,6 +265,8 @@ export class CommandContext {
 
   async close(): Promise<void> {
     this.#endProgress()
+    // Some of RocketMQ's outputs end without a newline, and scripts get them unchanged.
+    if (this.#isMidLine && this.io.isTerminal === true) this.io.stderr('\n')
     await this.#admin?.close()
   }
 }
