@@ -1,7 +1,6 @@
 /** Indent of a subtest in a report. */
 const INDENT = 4
 const DIRECTIVE = /(?<!\\)# (SKIP|TODO)\b/i
-const KNOWN = ' # TODO known failure'
 
 export interface Counts {
   passed: number
@@ -12,8 +11,7 @@ export interface Counts {
 export interface Case {
   readonly title: string
   readonly result: keyof Counts
-  /** Indexes of its first line, and of the line with its result. */
-  readonly first: number
+  /** Index of the line with its result. */
   readonly last: number
 }
 
@@ -35,17 +33,17 @@ export function casesOf(report: string): Case[] {
     }
     const [ended] = open.splice(depth)
     if (ended === undefined && depth > 0) continue
-    const title = plain(text.replace(/^(not )?ok\b *\d* *(- )?/, '').replace(KNOWN, ''))
-    const own = { title, first: ended?.first ?? at, last: at }
+    const title = plain(text.replace(/^(not )?ok\b *\d* *(- )?/, ''))
+    const own = { title, last: at }
     if (DIRECTIVE.test(text)) cases.push({ ...own, result: 'skipped' })
     else if (text.startsWith('not')) {
-      if (!hasFailedSince(own.first)) cases.push({ ...own, result: 'failed' })
+      if (!hasFailedSince(ended?.first ?? at)) cases.push({ ...own, result: 'failed' })
     } else if (!ended?.hasSubtests) cases.push({ ...own, result: 'passed' })
   }
   // The process ended inside a test.
   const first = open[0]?.first
   if (first !== undefined && !hasFailedSince(first))
-    cases.push({ title: '', result: 'failed', first, last: first })
+    cases.push({ title: '', result: 'failed', last: first })
   return cases
 }
 
@@ -65,33 +63,6 @@ function* structureOf(report: string): Generator<{ at: number; depth: number; te
     if (indent % INDENT === 0 && (isResult || text.startsWith('# Subtest')))
       yield { at, depth: indent / INDENT, text }
   }
-}
-
-/**
- * Returns the report with TAP's TODO directive on the failed cases that have one of these titles,
- * and on the tests around them in which nothing else failed.
- */
-export function tolerate(report: string, titles: readonly string[]): string {
-  const known = casesOf(report).filter(({ title }) => titles.includes(title))
-  const lines = report.split('\n')
-  /** By depth, whether the failures so far are all known; undefined if there is none. */
-  const areKnown: (boolean | undefined)[] = []
-  for (const { at, depth, text } of structureOf(report)) {
-    const [areInnerKnown = false] = areKnown.splice(depth + 1)
-    if (!text.startsWith('not ok') || DIRECTIVE.test(text)) continue
-    const isKnown = areInnerKnown || known.some(({ first, last }) => first <= at && at <= last)
-    if (isKnown) lines[at] += KNOWN
-    areKnown[depth] = isKnown && (areKnown[depth] ?? true)
-  }
-  return lines.join('\n')
-}
-
-/** Whether the report has a plan, and as many results as that announces. */
-export function isComplete(report: string): boolean {
-  const results = [...structureOf(report)].filter(
-    ({ depth, text }) => depth === 0 && !text.startsWith('#')
-  )
-  return report.split('\n').includes(`1..${results.length}`)
 }
 
 /** Removes the time and the escapes of TAP from a title. */

@@ -25,7 +25,6 @@ async function run(
     folder,
     commit: 'first',
     cores: 2,
-    known: [],
     signal: new AbortController().signal,
     print: text => lines.push(text),
     ...options
@@ -76,56 +75,3 @@ t.test('only a step that says so may skip a case', needs('timeout'), async t => 
   const more = { command: "printf 'ok 1\\nok 2 # SKIP %s'", results: 'output', steps } as const
   t.strictSame((await run(t.testdir(), { a: '' }, {}, more)).failed, ['a y skipped 1 of its cases'])
 })
-
-const bug = { suite: 'a', title: 'bug', cause: 'the cause' }
-const printing = (lines: string[], end = 'exit 1'): string => `echo '${lines.join('\n')}'; ${end}`
-const NESTED = [
-  '# Subtest: outer',
-  '    # Subtest: bug',
-  '        not ok 1 - equal',
-  '    not ok 1 - bug # time=1ms'
-]
-const NO_PLAN = 'a has a known failure, and no plan (1..N) that matches its results'
-const CASES: [string, string, string[]][] = [
-  ['is tolerated', printing(['not ok 1 - bug', '1..1']), []],
-  ['is tolerated within a test', printing([...NESTED, 'not ok 1 - outer', '1..1']), []],
-  ['hides no other case', printing(['not ok - bug', 'not ok - bug 2', '1..2']), ['bug 2']],
-  [
-    'hides no assertion beside it',
-    printing([...NESTED, '    not ok 2', 'not ok 1 - outer', '1..1']),
-    ['outer']
-  ],
-  ['hides no crash', printing(['not ok - bug']), [NO_PLAN]],
-  ['hides no missing case', printing(['1..2', 'not ok - bug']), [NO_PLAN]],
-  ['hides no other status', printing(['not ok - bug', '1..1'], 'exit 2'), ['a ended with 2']],
-  ['hides no kill', printing(['not ok - bug', '1..1'], 'kill -9 $$'), ['a ended with 137']],
-  [
-    'must not pass',
-    'echo ok - bug',
-    ['a passed "bug": remove it from test/runner/knownFailures.ts']
-  ],
-  ['must run', 'echo ok - other', ['the known failure "bug" names no case of a']]
-]
-for (const [what, a, expected] of CASES)
-  t.test(`a known failure ${what}`, needs('timeout'), async t => {
-    const { failed, output } = await run(
-      t.testdir(),
-      { a },
-      { known: [bug] },
-      { results: 'output' }
-    )
-    t.strictSame(failed, expected)
-    t.match(output, '#   a: bug\n#     the cause')
-  })
-
-t.test(
-  'a known failure applies to its suite, and must run only in its schedule',
-  needs('timeout'),
-  async t => {
-    const scripts = { a: 'echo ok - other', b: printing(['not ok - bug', '1..1']) }
-    const known = [{ ...bug, schedule: 'night' } as const]
-    t.strictSame((await run(t.testdir(), scripts, { known }, { results: 'output' })).failed, [
-      'bug'
-    ])
-  }
-)

@@ -10,8 +10,6 @@ import {
   writeFileSync
 } from 'node:fs'
 import { join } from 'node:path'
-import { casesOf } from './cases.ts'
-import type { KnownFailure } from './knownFailures.ts'
 import { reportsIn, runReported } from './runSuite.ts'
 import { StepQueue } from './stepQueue.ts'
 import type { SuiteStep } from './steps.ts'
@@ -26,7 +24,6 @@ export interface ScheduleOptions {
   readonly folder: string
   readonly commit: string
   readonly cores: number
-  readonly known: readonly KnownFailure[]
   /** Stops the running steps, and starts no more. */
   readonly signal: AbortSignal
   readonly print: (text: string) => void
@@ -66,7 +63,7 @@ export async function runSchedule(
   }
   await runNext()
 
-  const problems = checkKnown(steps, options)
+  const problems: string[] = []
   print('# Steps:')
   for (const step of steps) {
     const result = resultOf(step, folder)
@@ -84,7 +81,7 @@ export function removeResults(steps: readonly SuiteStep[], folder: string): void
 }
 
 async function runStep(step: SuiteStep, options: ScheduleOptions): Promise<void> {
-  const { commit, known, signal, print } = options
+  const { commit, signal, print } = options
   const path = (name: string): string => join(folderOf(step, options.folder), name)
   print(`# Started ${step.title}: ${path('output.log')}`)
   // timeout signals the step's whole process group. A detached child would also have a session of
@@ -94,7 +91,6 @@ async function runStep(step: SuiteStep, options: ScheduleOptions): Promise<void>
   const log = openSync(path('output.log'), 'a')
   const beganMs = performance.now()
   const hasPassed = await runReported(step.suite, step.argv, path(`${step.suite.name}.tap`), {
-    known,
     maySkip: step.maySkip ?? false,
     env: step.env ?? {},
     background: { log, wrapper, signal }
@@ -105,25 +101,6 @@ async function runStep(step: SuiteStep, options: ScheduleOptions): Promise<void>
   writeFileSync(path('result.new'), JSON.stringify(result))
   renameSync(path('result.new'), path('result.json'))
   print(`${readFileSync(path('output.log'), 'utf8').trimEnd()}\n${lineOf(step, result)}`)
-}
-
-/** Prints the known failures. Returns a problem for each that these steps should have run, but lack. */
-function checkKnown(
-  steps: readonly SuiteStep[],
-  { known, folder, print }: ScheduleOptions
-): string[] {
-  print(`# Known failures (test/runner/knownFailures.ts): ${known.length}`)
-  return known.flatMap(({ suite, title, cause, schedule = 'commit' }) => {
-    print(`#   ${suite}: ${title}\n#     ${cause}`)
-    const own = steps.filter(step => step.suite.name === suite && step.schedule === schedule)
-    const hasRun = own
-      .flatMap(step => reportsIn(folderOf(step, folder)))
-      .flatMap(path => casesOf(readFileSync(path, 'utf8')))
-      .some(each => each.title === title)
-    return own.length === 0 || hasRun
-      ? []
-      : `the known failure "${title}" names no case of ${suite}`
-  })
 }
 
 function folderOf({ suite, argv, env }: SuiteStep, parent: string): string {

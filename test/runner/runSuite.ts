@@ -5,8 +5,7 @@ import { constants } from 'node:os'
 import { join } from 'node:path'
 import process from 'node:process'
 import { findProgram } from '../helpers/needs.ts'
-import { casesOf, isComplete, sumOf, tolerate } from './cases.ts'
-import type { KnownFailure } from './knownFailures.ts'
+import { sumOf } from './cases.ts'
 import type { Suite } from './steps.ts'
 
 /** Time for the output to end after the suite: a process that it left behind may hold it open, ms. */
@@ -42,7 +41,6 @@ export function buildFor(suites: readonly Suite[]): boolean {
 }
 
 export interface RunOptions {
-  readonly known?: readonly KnownFailure[]
   readonly maySkip?: boolean
   readonly env?: Readonly<Record<string, string>>
   /** Without this, the suite runs in the caller's terminal. */
@@ -62,8 +60,8 @@ export async function runSuite(suite: Suite, argv: readonly string[]): Promise<n
 
 /**
  * Runs a suite and writes its results to the TAP file `report`. A suite that lacks a need, skips a
- * case, reports no case, or passes a known failure counts as failed. A tier's own reports go into a
- * folder beside that file, `NAME.reports`. Resolves to whether the suite passed.
+ * case or reports no case counts as failed. A tier's own reports go into a folder beside that file,
+ * `NAME.reports`. Resolves to whether the suite passed.
  */
 export async function runReported(
   suite: Suite,
@@ -72,7 +70,6 @@ export async function runReported(
   options: RunOptions = {}
 ): Promise<boolean> {
   const title = [suite.name, ...argv].join(' ')
-  const known = (options.known ?? []).flatMap(each => (each.suite === suite.name ? each.title : []))
   const missing = missingFor(suite)
   const problems = missing.length > 0 ? [`needs ${missing.join(', ')}`] : []
   const reports = new Map<string, string>()
@@ -81,8 +78,8 @@ export async function runReported(
     const { status, texts } = await collect(suite, argv, report, options)
     // Test files declare their needs, and may skip cases that are for other systems.
     const maySkip = options.maySkip || suite.results === 'folder'
-    problems.push(...problemsOf(suite, status, Object.values(texts), { known, maySkip }))
-    for (const [path, text] of Object.entries(texts)) reports.set(path, tolerate(text, known))
+    problems.push(...problemsOf(status, Object.values(texts), maySkip))
+    for (const [path, text] of Object.entries(texts)) reports.set(path, text)
   }
   const lines = problems.map(problem => `not ok - ${title} ${problem}\n`).join('')
   show(lines, options)
@@ -100,24 +97,11 @@ export function reportsIn(folder: string): string[] {
 }
 
 /** Returns what is wrong with a run, besides its failed cases. */
-function problemsOf(
-  { results }: Suite,
-  status: number,
-  reports: readonly string[],
-  { known, maySkip }: { known: readonly string[]; maySkip: boolean }
-): string[] {
-  const problems = reports
-    .flatMap(casesOf)
-    .filter(({ title, result }) => result === 'passed' && known.includes(title))
-    .map(({ title }) => `passed "${title}": remove it from test/runner/knownFailures.ts`)
+function problemsOf(status: number, reports: readonly string[], maySkip: boolean): string[] {
+  const problems: string[] = []
   const { passed, failed, skipped } = sumOf(reports)
   if (skipped > 0 && !maySkip) problems.push(`skipped ${skipped} of its cases`)
-  // A known failure explains the status 1, which a crash has too.
-  const tolerated = reports.filter(report => tolerate(report, known) !== report)
-  if ((status !== 0 && failed === 0) || (status > 1 && tolerated.length > 0))
-    problems.push(`ended with ${status}`)
-  else if (results !== undefined && !tolerated.every(isComplete))
-    problems.push('has a known failure, and no plan (1..N) that matches its results')
+  if (status !== 0 && failed === 0) problems.push(`ended with ${status}`)
   else if (passed + failed === 0 && problems.length === 0) problems.push('ran no case')
   return problems
 }

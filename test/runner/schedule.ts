@@ -4,7 +4,6 @@ import { availableParallelism } from 'node:os'
 import { resolve } from 'node:path'
 import process from 'node:process'
 import { Argument, Command } from 'commander'
-import { KNOWN_FAILURES } from './knownFailures.ts'
 import { removeResults, runSchedule } from './runSchedule.ts'
 import { buildFor, missingFor } from './runSuite.ts'
 import { minutesOf, partsOf } from './stepQueue.ts'
@@ -63,7 +62,6 @@ async function run(): Promise<number> {
     folder,
     commit: spawnSync('git', ['rev-parse', 'HEAD'], { encoding: 'utf8' }).stdout?.trim() ?? '',
     cores: availableParallelism(),
-    known: KNOWN_FAILURES,
     signal: interruption.signal,
     print: console.log
   })

@@ -59,7 +59,7 @@ export function minutesOf(steps: readonly { minutes: number }[]): number {
   return steps.reduce((sum, { minutes }) => sum + minutes, 0)
 }
 
-/** Divides steps among `count` machines. A suite stays whole, so its known failures can be checked. */
+/** Divides steps among `count` machines. A suite stays whole, so that only one has to set it up. */
 export function partsOf(steps: readonly SuiteStep[], count: number): SuiteStep[][] {
   const parts = Array.from({ length: count }, (): SuiteStep[] => [])
   const bySuite = [...new Set(steps.map(({ suite }) => suite))]

@@ -1,6 +1,5 @@
 /** Lists the suites, or runs one: see scripts/suite.sh. */
 import process from 'node:process'
-import { KNOWN_FAILURES } from './knownFailures.ts'
 import { buildFor, missingFor, runReported, runSuite } from './runSuite.ts'
 import { minutesOf } from './stepQueue.ts'
 import { SCHEDULES, type Suite, stepsOf } from './steps.ts'
@@ -21,7 +20,7 @@ else if (suite === undefined) {
 } else if (!buildFor([suite])) {
   process.exitCode = 1
 } else if (report !== undefined) {
-  process.exitCode = (await runReported(suite, rest, report, { known: KNOWN_FAILURES })) ? 0 : 1
+  process.exitCode = (await runReported(suite, rest, report)) ? 0 : 1
 } else {
   const missing = missingFor(suite)
   if (missing.length > 0)

@@ -6,7 +6,6 @@ import t, { type Test } from 'tap'
 import { parse } from 'yaml'
 import { countCases } from './cases.ts'
 import { fakeSuite } from './fakeSuite.ts'
-import { KNOWN_FAILURES } from './knownFailures.ts'
 import { runReported } from './runSuite.ts'
 import { minutesOf, partsOf } from './stepQueue.ts'
 import { SCHEDULES, type Suite, stepsOf } from './steps.ts'
@@ -35,6 +34,7 @@ const CASES: [string, string, Partial<Suite>, boolean, string][] = [
   ['prints a result', 'echo ok 1', output, true, 'ok 1\n'],
   ['prints a failure', 'echo not ok 1', output, false, 'not ok 1\n'],
   ['prints nothing', '', output, false, 'not ok - x a b ran no case\n'],
+  ['is killed', 'kill -9 $$', output, false, 'not ok - x a b ended with 137\n'],
   ['ends early', 'echo ok 1; exit 2', output, false, 'not ok - x a b ended with 2\nok 1\n'],
   [
     'skips a case',
@@ -110,13 +110,6 @@ t.test("each part of a long schedule leaves a third of its job's time limit free
   for (const schedule of ['night', 'release'] as const)
     for (const part of partsOf(stepsOf(suites, schedule), job.strategy.matrix.part.length))
       t.ok(minutesOf(part) <= (job['timeout-minutes'] * 2) / 3, `${schedule}: ${minutesOf(part)}`)
-})
-
-t.test('each known failure names a suite of its schedule', async t => {
-  const unscheduled = KNOWN_FAILURES.filter(({ suite, schedule = 'commit' }) =>
-    stepsOf(suites, schedule).every(step => step.suite.name !== suite)
-  )
-  t.strictSame(unscheduled, [])
 })
 
 t.test('a case is an innermost test, or a test that fails by itself', async t => {
