@@ -5,7 +5,7 @@ import {
   type Store,
   type TopicSettings
 } from '../../../store/index.ts'
-import { hasForeignPullers, isPulled } from '../../metadata/clients/pullers.ts'
+import { isLeftToPullers } from '../../metadata/clients/pullers.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
@@ -26,9 +26,8 @@ export function readyMs(broker: ConsumeContext, pop: PopRequest, topic: TopicSet
   const { store, term } = broker
   const passing = term.find(PopReader)?.passing
   let firstMs = Number.POSITIVE_INFINITY
-  if (pop.leases && hasForeignPullers(broker, pop.group)) return firstMs
   for (const queue of queuesOf(broker, pop, topic)) {
-    if (pop.leases && isPulled(broker, queue)) continue
+    if (pop.leases && isLeftToPullers(broker, queue)) continue
     const together = pop.order ? [queue, ...retryQueuesOf(broker, queue)] : [queue]
     const isStopped = together.some(each => passing?.isStopped(pop, each))
     const atMs = isStopped ? store.raft.timeMs() + RECHECK_MS : queuesReadyMs(store, pop, together)
