@@ -27,7 +27,7 @@ interface GatewayCheckpoint {
   /** Wall-clock time, ms; missing from older gateways. */
   readonly atMs?: number | undefined
   readonly positions: Positions
-  /** Client id of the successor: the gateway that is taking over its sessions. */
+  /** The stored name of `Heartbeat.successor`. */
   readonly heir?: string
   /** See `PeersHost`; missing from gateways of 0.4.0. */
   readonly expiryMaxSeconds?: number | undefined
@@ -35,7 +35,9 @@ interface GatewayCheckpoint {
   readonly unread?: readonly string[] | undefined
 }
 
-interface Heartbeat extends GatewayCheckpoint {
+interface Heartbeat extends Omit<GatewayCheckpoint, 'heir'> {
+  /** Client id of the gateway that is taking over its sessions. */
+  readonly successor: string | undefined
   readonly version: string
   /** Whether the leader considers the gateway dead, or its successor if it has one. */
   readonly isDead: boolean
@@ -120,7 +122,7 @@ export class Peers {
 
   isAlive(gateway: string): boolean {
     const beat = this.#others.get(gateway)
-    return beat !== undefined && beat.heir === undefined && !hasEnded(beat)
+    return beat !== undefined && beat.successor === undefined && !hasEnded(beat)
   }
 
   /** Whether the gateway is expected to respond. */
@@ -169,7 +171,7 @@ export class Peers {
     // Two successors are harmless, because each session goes to the first one that changes its
     // version.
     return (
-      beat.heir !== undefined &&
+      beat.successor !== undefined &&
       platform.clock.monotonicMs() - beat.successorMs >= SUCCESSOR_WITHIN_MS
     )
   }
@@ -229,14 +231,14 @@ export class Peers {
     const before = this.#others
     const nowMs = backend.platform.clock.monotonicMs()
     this.#others = new Map(
-      [...present].map(([gateway, reported], at) => {
+      [...present].map(([gateway, { heir: successor, ...reported }], at) => {
         const known = before.get(gateway)
         const isSilent = known?.version === reported.version && known.isSilent
         const successorMs =
-          known !== undefined && known.heir === reported.heir ? known.successorMs : nowMs
+          known !== undefined && known.successor === successor ? known.successorMs : nowMs
         return [
           gateway,
-          { ...reported, isSilent, successorMs, isDead: dead.includes(ownerIds[at]!) }
+          { ...reported, successor, isSilent, successorMs, isDead: dead.includes(ownerIds[at]!) }
         ]
       })
     )
@@ -251,8 +253,13 @@ export class Peers {
     // The first gateway to change the version wins. This also fences the old one if it is still
     // alive.
     const next = `${version}+`
-    const heir = backend.clientId
-    const reported: GatewayCheckpoint = { round, atMs, positions, expiryMaxSeconds, heir }
+    const reported: GatewayCheckpoint = {
+      round,
+      atMs,
+      positions,
+      expiryMaxSeconds,
+      heir: backend.clientId
+    }
     const value = `${next} ${JSON.stringify(reported)}`
     const location = { space, key: gateway }
     if ((await home.change({ ...location, value, version, account: ITSELF })) !== null) return
