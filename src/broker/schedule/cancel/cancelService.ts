@@ -221,16 +221,14 @@ export class CancelService implements Feature<ScheduleContext> {
 
   async #cancel(request: RequestOf<'CANCEL_MESSAGES'>, caller: Caller): Promise<RemotingCommand> {
     const mayEnd = this.#mayEnd(request, caller)
-    const { topic, key = null, messageId = null, isPaged, after = null } = request.header
-    if (messageId !== null)
-      await assertUnambiguous(
-        this.#broker.store,
-        topic,
-        messageId,
-        this.#mayEnd(request, caller, false)
-      )
+    const { topic, key = null, deduplicationKey = null, isPaged, after = null } = request.header
+    const isById = key === null && deduplicationKey === null
     const cancel = async ({ selections, next }: Page): Promise<RemotingCommand> =>
-      responseTo(request, {}, { messages: await this.#cancelAll(topic, selections, mayEnd), next })
+      responseTo(
+        request,
+        {},
+        { messages: await this.#cancelAll(topic, selections, mayEnd, isById), next }
+      )
     if (isPaged !== true)
       return await cancel({ selections: await this.#selections(request), next: '' })
     try {
@@ -245,12 +243,22 @@ export class CancelService implements Feature<ScheduleContext> {
   async #cancelAll(
     topic: string,
     selections: readonly Selection[],
-    mayEnd: (copy: Copy) => boolean
+    mayEnd: (copy: Copy) => boolean,
+    isById: boolean
   ): Promise<CancelList['messages']> {
     const { store } = this.#broker
     await this.#moveReturned(topic, selections, mayEnd)
-    const { copies, ended } = await this.#waiting.cancel(selections, mayEnd)
-    const queued = await findAll(store, topic, selections, mayEnd)
+    let queued: Copy[] = []
+    const { copies, ended } = await this.#waiting.cancel(selections, mayEnd, async found => {
+      if (!isById) return
+      const waiting: Copy[] = []
+      for (const copy of found)
+        if (copy.group === '' && (await isAwaitingDelivery(store, copy))) waiting.push(copy)
+      queued = await findAll(store, topic, selections, mayEnd)
+      assertUnambiguous([...waiting, ...queued])
+    })
+    // A waiting copy may have reached its queue meanwhile.
+    if (!isById || copies.length > 0) queued = await findAll(store, topic, selections, mayEnd)
     await this.#keepRecords([...copies, ...queued])
     const outcomes = queued.length === 0 ? [] : await this.#marks.cancel(topic, queued)
     const results = new Map<string, CancelList['messages'][number]>()

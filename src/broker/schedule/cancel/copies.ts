@@ -160,27 +160,19 @@ export async function findWaiting(
 }
 
 /**
- * Rejects with TooManyCopiesError if chosen messages with different contents have this id. Equal
- * ones are what a producer's retry stores.
+ * Rejects with TooManyCopiesError if the copies with one id have different contents. Equal ones are
+ * what a producer's retry stores.
  */
-export async function assertUnambiguous(
-  store: Store,
-  topic: string,
-  id: string,
-  isChosen: (copy: Copy) => boolean
-): Promise<void> {
+export function assertUnambiguous(copies: readonly Copy[]): void {
   const contents = new Set<string>()
-  for (const where of [SystemTopic.SCHEDULE, SystemTopic.TIMER, topic])
-    for (const copy of await findAll(store, where, [{ topic, key: id, isId: true }], isChosen)) {
-      if (copy.group !== '' || (where !== topic && !(await isAwaitingDelivery(store, copy))))
-        continue
-      const { bodyCrc, properties } = copy.stored
-      const names = [MessageProperty.KEYS, MessageProperty.TAGS].map(name => properties.get(name))
-      contents.add(JSON.stringify([bodyCrc, names]))
-    }
+  for (const copy of copies) {
+    const { bodyCrc, properties } = copy.stored
+    const names = [MessageProperty.KEYS, MessageProperty.TAGS].map(name => properties.get(name))
+    contents.add(JSON.stringify([bodyCrc, names]))
+  }
   if (contents.size > 1)
     throw new TooManyCopiesError(
-      `${contents.size} different messages have the id ${id}: cancel them by key, or recall them`
+      `${contents.size} different messages have the id ${copies[0]!.messageId}: cancel them by key, or recall them`
     )
 }
 

@@ -28,18 +28,28 @@ export class WaitingCopies {
     this.#marks = marks
   }
 
-  /** Resolves to all chosen copies, and to those that this call has cancelled. */
+  /**
+   * Resolves to all chosen copies, and to those that this call has cancelled. Cancels nothing if
+   * `verify` rejects the copies.
+   */
   async cancel(
     selections: readonly Selection[],
-    isChosen: IsChosen
+    isChosen: IsChosen,
+    verify?: (copies: readonly Copy[]) => Promise<void>
   ): Promise<{ copies: Copy[]; ended: ReadonlySet<Copy> }> {
     const { store, term, storeHost } = this.#broker
     const markerOf = (copy: Copy): MessageInput => cancelledMarker(copy, storeHost)
     const delayed = await findAll(store, SystemTopic.SCHEDULE, selections, isChosen)
+    const findTimers = async () => ({
+      moves: this.#timers.moves,
+      timed: await findAll(store, SystemTopic.TIMER, selections, isChosen)
+    })
+    const first = await findTimers()
+    await verify?.([...delayed, ...first.timed])
     const ended = new Set(delayed.length === 0 ? [] : await this.#endLevels(delayed, markerOf))
-    for (;;) {
-      const { moves } = this.#timers
-      const timed = await findAll(store, SystemTopic.TIMER, selections, isChosen)
+    // A delayed copy may have become a timer message meanwhile.
+    for (let isStale = delayed.length > 0; ; isStale = true) {
+      const { moves, timed } = isStale ? await findTimers() : first
       const copyOf = new Map(timed.map(copy => [timerOf(copy), copy]))
       const end = async (pending: readonly TimerRef[]): Promise<true> => {
         for (let at = 0; at < pending.length; at += APPEND_MAX) {
