@@ -131,13 +131,16 @@ t.test('pending messages outlive their group, once, although responses are lost'
   t.equal(a.store.tables.timers.count, 4, 'a debounced value replaces the moved one')
   t.equal(a.store.queues.maxOffset('Next', 0), 2)
   t.match((await run('listRepeatingJobs --format json')).text, String(job.nextAtMs))
-  const received: unknown[] = []
-  await after.consume('T', { group: 'G' }, value => void received.push(value))
+  const received: string[] = []
+  await after.consume('T', { group: 'G' }, value => void received.push(String(value)))
   for await (const letter of after.deadLetters('G')) await letter.resend()
   for (const { messageId } of await after.retrying('T', 'G'))
     await after.deliverNow('T', { messageId })
   await until(() => received.length >= 2)
-  t.strictSame(received.sort(), ['dead', 'fails'])
+  t.strictSame(
+    received.sort((a, b) => a.localeCompare(b)),
+    ['dead', 'fails']
+  )
   t.equal(a.store.queues.maxOffset('%DLQ%G', 0), 1)
 })
 

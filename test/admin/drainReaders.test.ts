@@ -142,7 +142,10 @@ t.test(
       term.execute = (...call) => c.pause(200).then(() => execute(...call))
     }
     await Promise.allSettled([c.run(`${DRAIN} a`), c.run(`${DRAIN} b`)])
-    t.strictSame(brokers.map(each => ownRecord(each).state).sort(), ['active', 'empty'])
+    t.strictSame(
+      brokers.map(each => ownRecord(each).state).sort((a, b) => a.localeCompare(b)),
+      ['active', 'empty']
+    )
   })
 )
 

@@ -48,7 +48,7 @@ function member(first: number, last: number, timeMs: number): BackupSource {
   }
 }
 
-class Position implements BackupTarget {
+class MemoryTarget implements BackupTarget {
   readonly files = new Map<string, Buffer>()
   /** Names that listings leave out. */
   hidden = /^$/
@@ -103,30 +103,30 @@ class Position implements BackupTarget {
 }
 
 t.test('a backup of a member that has trimmed less keeps its log', async t => {
-  const position = new Position()
+  const target = new MemoryTarget()
   for (const source of [member(0, 2, 10), member(2, 3, 20), member(1, 4, 30)])
-    await position.backUp(source, 2)
-  t.strictSame(await position.numbers('points'), [4, 5])
-  t.strictSame(await position.numbers('log'), [1_000, 2_000, 3_000, 4_000])
+    await target.backUp(source, 2)
+  t.strictSame(await target.numbers('points'), [4, 5])
+  t.strictSame(await target.numbers('log'), [1_000, 2_000, 3_000, 4_000])
 })
 
 t.test('a backup keeps its state after the clocks were set back', async t => {
-  const position = new Position()
+  const target = new MemoryTarget()
   for (const source of [member(0, 0, 10), member(0, 1, 900), member(0, 2, 30)])
-    await position.backUp(source, 2)
-  t.strictSame(await position.numbers('state'), [2, 3])
+    await target.backUp(source, 2)
+  t.strictSame(await target.numbers('state'), [2, 3])
 })
 
 t.test('a backup fails if another run has removed its parts', async t => {
-  const position = new Position()
+  const target = new MemoryTarget()
   const slow = member(0, 1, 10)
   const read: BackupSource['read'] = async (id, name, ...range) => {
     if (Number(name) === SEGMENT_BYTES)
-      for (const other of [member(2, 2, 20), member(2, 3, 30)]) await position.backUp(other, 1)
+      for (const other of [member(2, 2, 20), member(2, 3, 30)]) await target.backUp(other, 1)
     return await slow.read(id, name, ...range)
   }
-  await t.rejects(position.backUp({ ...slow, read }, null), /another run has removed/)
-  t.strictSame(await position.numbers('points'), [4])
+  await t.rejects(target.backUp({ ...slow, read }, null), /another run has removed/)
+  t.strictSame(await target.numbers('points'), [4])
 })
 
 const DAMAGES: Record<string, Buffer | null> = {
@@ -139,112 +139,110 @@ const DAMAGES: Record<string, Buffer | null> = {
 for (const [how, bytes] of Object.entries(DAMAGES)) {
   t.test(`a part that is ${how} is copied again, whichever run has left it`, async t => {
     for (const isComplete of [true, false]) {
-      const position = new Position()
-      await position.backUp(member(0, 1, 10), null)
-      const name = `log/${(await position.list('log'))[0]}`
+      const target = new MemoryTarget()
+      await target.backUp(member(0, 1, 10), null)
+      const name = `log/${(await target.list('log'))[0]}`
       if (!isComplete)
-        for (const key of position.files.keys())
-          if (!key.startsWith('log/')) position.files.delete(key)
-      if (bytes === null) position.files.delete(name)
-      else position.files.set(name, bytes)
-      const { copiedBytes } = await position.backUp(member(0, 1, 20), null)
+        for (const key of target.files.keys()) if (!key.startsWith('log/')) target.files.delete(key)
+      if (bytes === null) target.files.delete(name)
+      else target.files.set(name, bytes)
+      const { copiedBytes } = await target.backUp(member(0, 1, 20), null)
       t.equal(copiedBytes, ENTRY_BYTES + 1, 'that part and the state')
-      t.equal(await position.restore(), 20)
+      t.equal(await target.restore(), 20)
     }
   })
 
   t.test(`a backup fails if the store confirms a part that is ${how}`, async t => {
-    const position = new Position()
-    position.store = (name, written) => {
+    const target = new MemoryTarget()
+    target.store = (name, written) => {
       const kept = name.startsWith('log/') ? bytes : written
-      if (kept !== null) position.files.set(name, kept)
+      if (kept !== null) target.files.set(name, kept)
     }
-    await t.rejects(position.backUp(member(0, 1, 10), null), /the store confirmed a write, but/)
-    t.strictSame(await position.list('points'), [])
+    await t.rejects(target.backUp(member(0, 1, 10), null), /the store confirmed a write, but/)
+    t.strictSame(await target.list('points'), [])
   })
 }
 
 t.test('uploads that time out, and delete their object later, cost no backup', async t => {
-  const position = new Position()
+  const target = new MemoryTarget()
   const stalled: string[] = []
-  position.store = (name, bytes) => {
+  target.store = (name, bytes) => {
     if (name.startsWith('log/') && stalled.length < 6 && stalled.push(name) > 0)
       throw new Error('no answer')
-    position.files.set(name, bytes)
+    target.files.set(name, bytes)
   }
-  await t.rejects(position.backUp(member(0, 1, 10), null), /no answer/)
-  await position.backUp(member(0, 1, 20), null)
-  for (const name of stalled) position.files.delete(name)
-  t.equal(await position.restore(), 20)
+  await t.rejects(target.backUp(member(0, 1, 10), null), /no answer/)
+  await target.backUp(member(0, 1, 20), null)
+  for (const name of stalled) target.files.delete(name)
+  t.equal(await target.restore(), 20)
 })
 
 t.test('restores and retention do not depend on listings', async t => {
-  const position = new Position()
-  for (const at of [1, 2, 3, 4]) await position.backUp(member(2 * at, 2 * at, 10 * at), null)
-  position.hidden = /^(log|state)\/|^points\/.*[234]0$/
-  t.equal(await position.restore(), 40)
-  t.equal((await planBackupRestore(position, 25)).timeMs, 20)
-  position.hidden = /^points\/.*[234]0$/
-  await position.backUp(member(10, 10, 50), 3)
-  position.hidden = /^$/
-  t.strictSame(await position.numbers('points'), [7, 9, 11])
-  t.strictSame(await position.numbers('log'), [6_000, 8_000, 10_000])
+  const target = new MemoryTarget()
+  for (const at of [1, 2, 3, 4]) await target.backUp(member(2 * at, 2 * at, 10 * at), null)
+  target.hidden = /^(log|state)\/|^points\/.*[234]0$/
+  t.equal(await target.restore(), 40)
+  t.equal((await planBackupRestore(target, 25)).timeMs, 20)
+  target.hidden = /^points\/.*[234]0$/
+  await target.backUp(member(10, 10, 50), 3)
+  target.hidden = /^$/
+  t.strictSame(await target.numbers('points'), [7, 9, 11])
+  t.strictSame(await target.numbers('log'), [6_000, 8_000, 10_000])
 })
 
 t.test('a lost newest point fails the restore; half of an unfinished one does not', async t => {
-  const position = new Position()
-  for (const timeMs of [10, 20]) await position.backUp(member(0, 0, timeMs), null)
-  const newest = `points/${(await position.list('points'))[1]}`
-  position.files.set(newest.replace(/20$/, '30'), position.files.get(newest)!.subarray(0, 50))
-  t.equal(await position.restore(), 20)
-  position.files.delete(newest)
-  await t.rejects(position.restore(), /is missing or damaged: specify an earlier time with -t/)
-  t.equal((await planBackupRestore(position, 10)).timeMs, 10)
-  await position.backUp(member(0, 0, 40), 2)
-  t.equal(await position.restore(), 40)
+  const target = new MemoryTarget()
+  for (const timeMs of [10, 20]) await target.backUp(member(0, 0, timeMs), null)
+  const newest = `points/${(await target.list('points'))[1]}`
+  target.files.set(newest.replace(/20$/, '30'), target.files.get(newest)!.subarray(0, 50))
+  t.equal(await target.restore(), 20)
+  target.files.delete(newest)
+  await t.rejects(target.restore(), /is missing or damaged: specify an earlier time with -t/)
+  t.equal((await planBackupRestore(target, 10)).timeMs, 10)
+  await target.backUp(member(0, 0, 40), 2)
+  t.equal(await target.restore(), 40)
 })
 
 t.test('a restore of an earlier point finds the copy that has replaced a damaged part', async t => {
   for (const isListed of [true, false]) {
-    const position = new Position()
-    await position.backUp(member(0, 1, 10), null)
-    position.files.set(`log/${(await position.list('log'))[0]}`, DAMAGES['changed']!)
-    await t.rejects(position.restore(), /lacks the byte 0: log.* is damaged/)
-    await position.backUp(member(0, 1, 20), null)
+    const target = new MemoryTarget()
+    await target.backUp(member(0, 1, 10), null)
+    target.files.set(`log/${(await target.list('log'))[0]}`, DAMAGES['changed']!)
+    await t.rejects(target.restore(), /lacks the byte 0: log.* is damaged/)
+    await target.backUp(member(0, 1, 20), null)
     // Either the listing or the newest catalog names the copy.
-    if (isListed) position.files.delete(`catalogs/${(await position.list('catalogs'))[1]}`)
-    else position.hidden = /^log/
-    t.equal(await position.restore(10), 10)
+    if (isListed) target.files.delete(`catalogs/${(await target.list('catalogs'))[1]}`)
+    else target.hidden = /^log/
+    t.equal(await target.restore(10), 10)
   }
 })
 
 t.test('a restore finds the parts of a point whose catalog is damaged', async t => {
-  const position = new Position()
-  for (const timeMs of [10, 20]) await position.backUp(member(0, 1, timeMs), null)
-  for (const name of await position.list('catalogs'))
-    position.files.get(`catalogs/${name}`)!.fill(1)
-  t.equal(await position.restore(), 20)
-  position.files.delete(`state/${(await position.list('state'))[1]}`)
-  await t.rejects(position.restore(), /lacks the byte 0/, 'the state of another point is not used')
+  const target = new MemoryTarget()
+  for (const timeMs of [10, 20]) await target.backUp(member(0, 1, timeMs), null)
+  for (const name of await target.list('catalogs')) target.files.get(`catalogs/${name}`)!.fill(1)
+  t.equal(await target.restore(), 20)
+  target.files.delete(`state/${(await target.list('state'))[1]}`)
+  await t.rejects(target.restore(), /lacks the byte 0/, 'the state of another point is not used')
 })
 
 t.test(
   'a restore finds a sealed segment that has replaced its chunks, without a listing',
   async t => {
-    const position = new Position()
-    await position.backUp(member(0, 0, 10), null)
-    position.files.delete(`log/${(await position.list('log'))[0]}`)
-    position.hidden = /^log/
-    await t.rejects(position.restore(), /lacks the byte 0: log.* is missing/)
-    position.files.set(logPart(0, SEGMENT_BYTES, 0, null).name, Buffer.alloc(SEGMENT_BYTES))
-    t.equal(await position.restore(), 10)
+    const target = new MemoryTarget()
+    await target.backUp(member(0, 0, 10), null)
+    target.files.delete(`log/${(await target.list('log'))[0]}`)
+    target.hidden = /^log/
+    await t.rejects(target.restore(), /lacks the byte 0: log.* is missing/)
+    target.files.set(logPart(0, SEGMENT_BYTES, 0, null).name, Buffer.alloc(SEGMENT_BYTES))
+    t.equal(await target.restore(), 10)
   }
 )
 
 t.test('a backup of another log, or of a member that is behind, changes nothing', async t => {
-  const position = new Position()
-  await position.backUp(member(0, 1, 10), null)
-  const before = new Map(position.files)
+  const target = new MemoryTarget()
+  await target.backUp(member(0, 1, 10), null)
+  const before = new Map(target.files)
   const changed = (change: (manifest: Manifest) => object): BackupSource => {
     const source = member(0, 1, 20)
     const make: BackupSource['make'] = async () => {
@@ -263,24 +261,24 @@ t.test('a backup of another log, or of a member that is behind, changes nothing'
     [changed(() => ({ version: 2 })), /does not understand the snapshot/],
     [{ ...member(0, 2, 20), read: async () => Buffer.alloc(0) }, /ends at byte 0/]
   ] as const) {
-    await t.rejects(position.backUp(source, 1), error)
-    t.strictSame(position.files, before)
+    await t.rejects(target.backUp(source, 1), error)
+    t.strictSame(target.files, before)
   }
 })
 
 t.test('a restore rejects a time that the backups do not cover', async t => {
-  const position = new Position()
-  for (const timeMs of [10, 20]) await position.backUp(member(2, 2, timeMs), null)
-  await t.rejects(position.restore(5), /the first backup is from .*\(10\)/)
-  const [first, second] = await position.list('points')
-  position.files.get(`points/${first}`)!.fill(1)
-  await t.rejects(position.restore(5), /the first backup is from .*\(20\)/)
-  position.files.get(`points/${second}`)!.fill(1)
-  await t.rejects(position.restore(5), /the manifests of all backups are missing or damaged/)
+  const target = new MemoryTarget()
+  for (const timeMs of [10, 20]) await target.backUp(member(2, 2, timeMs), null)
+  await t.rejects(target.restore(5), /the first backup is from .*\(10\)/)
+  const [first, second] = await target.list('points')
+  target.files.get(`points/${first}`)!.fill(1)
+  await t.rejects(target.restore(5), /the first backup is from .*\(20\)/)
+  target.files.get(`points/${second}`)!.fill(1)
+  await t.rejects(target.restore(5), /the manifests of all backups are missing or damaged/)
 })
 
 t.test('a restore to a time between two backups rejects a log without valid entries', async t => {
-  const position = new Position()
-  for (const last of [0, 1]) await position.backUp(member(0, last, 10 + 10 * last), null)
-  await t.rejects(position.restore(15), /the backup is damaged: no entry 2 at 1000/)
+  const target = new MemoryTarget()
+  for (const last of [0, 1]) await target.backUp(member(0, last, 10 + 10 * last), null)
+  await t.rejects(target.restore(15), /the backup is damaged: no entry 2 at 1000/)
 })
