@@ -157,7 +157,7 @@ export async function runKind<Figures>(
 
 function senderOf(mq: Client.Client, kind: Kind, topic: string): (i: number) => Promise<unknown> {
   if (!kind.isTransaction) return i => mq.send(topic, { i, pad: PADDING }, kind.send?.(i, topic))
-  const send = mq.transactional(topic, () => true, { group: `${topic}Producers` })
+  const send = mq.transactional(topic, () => true, { producerGroup: `${topic}Producers` })
   return i => send({ i, pad: PADDING }, () => {})
 }
 

@@ -25,7 +25,7 @@ import { lastValueFrom } from 'rxjs'
 export type LedgerMQClientOptions = ConnectOptions
 
 /** Options of `LedgerMQServer`: those of `connect`, and of each consumer. */
-export interface LedgerMQServerOptions extends Omit<ConnectOptions, 'group'> {
+export interface LedgerMQServerOptions extends ConnectOptions {
   /** Consumer group. The group of a topic is named `<group>-<topic>`. */
   group: string
   /** Options of all consumers, such as `concurrency` and `retries`. */

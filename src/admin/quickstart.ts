@@ -44,7 +44,11 @@ export async function runQuickstart(
 }
 
 async function produce(io: CommandIo, nameServers: string[]): Promise<number> {
-  const producer = new Producer({ group: PRODUCER_GROUP, nameServers, platform: io.platform })
+  const producer = new Producer({
+    producerGroup: PRODUCER_GROUP,
+    nameServers,
+    platform: io.platform
+  })
   let failed = 0
   try {
     await producer.start()

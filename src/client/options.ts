@@ -208,18 +208,10 @@ export function checkOptions(options: unknown): void {
     throw badArgument("options are missing: pass an object such as { group: 'my_group' }")
 }
 
-/**
- * Returns an option that may also be given by its `former` name. Throws BAD_ARGUMENT if the two
- * differ.
- */
-export function renamed<Options, Name extends keyof Options & string>(
-  options: Options,
-  name: Name,
-  former: keyof Options & string
-): Options[Name] {
-  const value = options[name] ?? options[former]
-  if (value === (options[former] ?? value)) return value as Options[Name]
-  throw badArgument(`${former} is the former name of ${name}: specify only ${name}`)
+/** Throws BAD_ARGUMENT if an option is specified by its `former` name. */
+export function checkRenamed(options: object, former: string, name: string): void {
+  if ((options as Record<string, unknown>)[former] !== undefined)
+    throw badArgument(`the option ${former} was renamed: use ${name}`)
 }
 
 /** Throws BAD_ARGUMENT for anything but a function. */

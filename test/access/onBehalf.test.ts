@@ -102,7 +102,11 @@ t.test('each move of an offset by a tool is recorded, and counted', async t => {
 
 t.test('a sender that awaits large messages is slowed, not rejected', thorough(), async t => {
   await team('scans', { sendBytesPerSecond: 1_000 })
-  const producer = new Producer({ group: 'P', nameServers: cluster.nameServer, ...keysOf('scans') })
+  const producer = new Producer({
+    producerGroup: 'P',
+    nameServers: cluster.nameServer,
+    ...keysOf('scans')
+  })
   t.teardown(() => producer.close())
   await producer.start()
   for (const bytes of [4_000, 3_000])

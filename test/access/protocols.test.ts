@@ -224,7 +224,7 @@ t.test('a gRPC producer neither ends nor sees transactions of other topics', asy
       nameServers: cluster.nameServer,
       ...keysOf(user),
       // The group of gRPC producers is their topic.
-      group: 'A',
+      producerGroup: 'A',
       listener: { executeLocal: () => 'unknown', checkLocal: () => 'unknown' }
     })
     await producer.start()
@@ -354,7 +354,7 @@ t.test('a proxy checks clients by its own settings, although brokers do not', as
   const nameServers = `127.0.0.1:${open.proxy.remotingPort}`
   const direct = await producerOf(t, open.cluster)
   const foreign = await direct.send({ topic: 'B', body: 'needs no account' })
-  const producer = new Producer({ nameServers, group: 'P', ...keysOf('alice') })
+  const producer = new Producer({ nameServers, producerGroup: 'P', ...keysOf('alice') })
   t.teardown(() => producer.close())
   await producer.start()
   await producer.send({ topic: 'A', body: 'mine' })

@@ -297,7 +297,7 @@ t.test('mqadmin and the quick start against a real cluster (1 broker)', async t 
 
   t.test('connected clients and consumer status are listed', async t => {
     await cluster.topic('Status', 1)
-    const producer = new Producer({ group: 'P_status', nameServers: cluster.nameServer })
+    const producer = new Producer({ producerGroup: 'P_status', nameServers: cluster.nameServer })
     await producer.start()
     await producer.send({ topic: 'Status', body: 'one' })
     const got = new Collector<string>()
@@ -339,7 +339,11 @@ t.test('mqadmin and the quick start against a real cluster (1 broker)', async t 
     await cluster.topic('Traced', 1)
     await cluster.topic('MyTraces', 1)
     const trace = { topic: 'MyTraces' }
-    const producer = new Producer({ group: 'P_trace', nameServers: cluster.nameServer, trace })
+    const producer = new Producer({
+      producerGroup: 'P_trace',
+      nameServers: cluster.nameServer,
+      trace
+    })
     await producer.start()
     const { messageId } = await producer.send({ topic: 'Traced', body: 'one' })
     const got = new Collector<string>()

@@ -26,7 +26,7 @@ export async function commandLines(t: Test) {
   })
   consumer.subscribe('Orders')
   await consumer.start()
-  const tracing = new Producer({ group: 'Traced', nameServers, trace: true })
+  const tracing = new Producer({ producerGroup: 'Traced', nameServers, trace: true })
   await tracing.start()
   const { messageId, offsetMessageId } = await tracing.send({
     topic: 'Orders',
@@ -34,7 +34,7 @@ export async function commandLines(t: Test) {
     keys: 'order-1001'
   })
   await tracing.close()
-  const producer = new Producer({ group: 'checkout', nameServers })
+  const producer = new Producer({ producerGroup: 'checkout', nameServers })
   await producer.start()
   await producer.send({ topic: 'Orders', body: 'two', tag: 'paid' })
   await received.reach(2)

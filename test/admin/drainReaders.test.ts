@@ -165,7 +165,7 @@ t.test(
     await c.kill('a')
     await c.run('removeBrokerGroup -b a')
     t.strictSame(timers(), [1, 1])
-    const producer = new Producer({ ...options, group: 'P' })
+    const producer = new Producer({ ...options, producerGroup: 'P' })
     await producer.start()
     for (const handle of handles) await producer.recall('T', handle)
     t.strictSame(timers(), [0, 0])

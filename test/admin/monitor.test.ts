@@ -79,7 +79,7 @@ t.test('startMonitoring reports the lag of connected groups every minute', async
   const broker = await cluster.settled()
   const { nameServer } = cluster
   await cluster.topic('Watched', 1)
-  const producer = new Producer({ group: 'P_monitor', nameServers: nameServer })
+  const producer = new Producer({ producerGroup: 'P_monitor', nameServers: nameServer })
   await producer.start()
   t.teardown(() => producer.close())
   const got = new Collector<string>()

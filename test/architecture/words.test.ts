@@ -9,7 +9,7 @@ const RETIRED =
 
 /** Identifiers that keep a retired word, by the reason. */
 const KEPT = {
-  'deprecated names of the public client': 'answer answers',
+  'former names of the public client': 'answer answers',
   'options of mqadmin': 'giveUp',
   'stored formats': 'forgetKeys founders given place room WITHDRAWN',
   'wire names': 'aside heir refusal refuseCode refused retriesAlone setAside strangers',

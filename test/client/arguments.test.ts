@@ -16,13 +16,13 @@ t.test('with any arguments, a method either succeeds or fails with a ClientError
   const { nameServer } = await scripted(t, 1)
   const options = {
     nameServers: nameServer.address,
-    group: 'G',
+    producerGroup: 'G',
     onError: () => {},
     retryWithinMs: 1
   }
   const listener = (): void => {}
   const checks: TransactionListener = { executeLocal: () => 'commit', checkLocal: () => 'commit' }
-  const consumer = new PushConsumer({ ...options, listener })
+  const consumer = new PushConsumer({ ...options, group: 'G', listener })
   consumer.subscribe('T')
   const clients = [
     new Producer(options),

@@ -187,7 +187,7 @@ export async function producerOf(
   given: Partial<ConstructorParameters<typeof Producer>[0]> = {}
 ): Promise<Producer> {
   const producer = new Producer({
-    group: 'PG',
+    producerGroup: 'PG',
     nameServers: cluster.nameServer,
     ...clientOptions,
     ...given

@@ -12,7 +12,7 @@ import {
 import { type Cluster, Collector, startCluster, until } from './cluster.ts'
 
 async function producerOf(test: Tap, cluster: Cluster): Promise<Producer> {
-  const producer = new Producer({ group: 'PG', nameServers: cluster.nameServer })
+  const producer = new Producer({ producerGroup: 'PG', nameServers: cluster.nameServer })
   await producer.start()
   test.teardown(() => producer.close())
   return producer

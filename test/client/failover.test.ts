@@ -11,7 +11,7 @@ t.test('a failover passes unnoticed (3 brokers)', async t => {
   const leader = await cluster.settled()
   await cluster.topic('Moving', 4)
   const producer = new Producer({
-    group: 'PG',
+    producerGroup: 'PG',
     nameServers: cluster.nameServer,
     retryWithinMs: TIMEOUT_MS,
     // A failed send must trigger the lookup of the new leader.
@@ -78,9 +78,9 @@ t.test('requests, times and shared queues outlive a leader (3 brokers)', thoroug
   const cluster = await startCluster(t, 3, { recallMessageEnable: 'true' })
   const leader = await cluster.settled()
   for (const topic of ['Asked', 'Timed', 'Pulled']) await cluster.topic(topic, 2)
-  const options = { group: 'PG', nameServers: cluster.nameServer, retryWithinMs: TIMEOUT_MS }
-  const producer = new Producer({ ...options, trace: { topic: 'Traces' } })
-  const responder = new Producer({ ...options, group: 'Answerers' })
+  const options = { nameServers: cluster.nameServer, retryWithinMs: TIMEOUT_MS }
+  const producer = new Producer({ ...options, producerGroup: 'PG', trace: { topic: 'Traces' } })
+  const responder = new Producer({ ...options, producerGroup: 'Answerers' })
   t.teardown(() => Promise.all([producer.close(), responder.close()]))
   await Promise.all([producer.start(), responder.start()])
   const timed = new Collector<string>()

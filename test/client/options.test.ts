@@ -1,6 +1,6 @@
 // tier: default
 import t from 'tap'
-import { parseNameServers } from '../../src/client/index.ts'
+import { connect, parseNameServers } from '../../src/client/index.ts'
 import {
   accepts,
   subscriptionBody,
@@ -34,13 +34,16 @@ t.test('name servers are specified as a list or as a string', async t => {
   t.throws(() => parseNameServers('a:x'), { code: 'BAD_ARGUMENT' })
 })
 
-t.test("a producer's options work under their former names, but not under both", async t => {
+t.test("a producer's options are rejected under their former names", async t => {
   const expected = { group: 'shop', retries: 7 }
   t.match(resolveProducerOptions({ producerGroup: 'shop', sendRetries: 7 }), expected)
-  t.match(resolveProducerOptions({ group: 'shop', retries: 7 }), expected)
-  t.throws(() => resolveProducerOptions({ producerGroup: 'shop', group: 'other' }), {
-    code: 'BAD_ARGUMENT',
-    message: 'group is the former name of producerGroup: specify only producerGroup'
-  })
-  t.throws(() => resolveProducerOptions({}), { message: /producerGroup is missing/ })
+  for (const [former, message] of [
+    [{ group: 'shop' }, 'the option group was renamed: use producerGroup'],
+    [{ retries: 0 }, 'the option retries was renamed: use sendRetries']
+  ] as const) {
+    const options = { producerGroup: 'shop', ...former }
+    t.throws(() => resolveProducerOptions(options), { code: 'BAD_ARGUMENT', message })
+    await t.rejects(connect(options), { code: 'BAD_ARGUMENT', message })
+  }
+  t.throws(() => resolveProducerOptions({} as never), { message: /producerGroup is missing/ })
 })

@@ -11,7 +11,7 @@ const texts = (messages: readonly PoppedMessage[]): string[] =>
 t.test('the requests of POP', async t => {
   const cluster = await startCluster(t, 1, { popFromRetryProbability: '100' })
   const leader = await cluster.settled()
-  const producer = new Producer({ group: 'PG', nameServers: cluster.nameServer })
+  const producer = new Producer({ producerGroup: 'PG', nameServers: cluster.nameServer })
   t.teardown(() => producer.close())
   await producer.start()
   const open = async (
@@ -123,7 +123,7 @@ t.test('goes on with the next leader', async t => {
   const cluster = await startCluster(t, 3)
   const leader = await cluster.settled()
   await cluster.topic('Fail', 2)
-  const producer = new Producer({ group: 'PG', nameServers: cluster.nameServer })
+  const producer = new Producer({ producerGroup: 'PG', nameServers: cluster.nameServer })
   t.teardown(() => producer.close())
   await producer.start()
   for (let i = 0; i < 40; i++) await producer.send({ topic: 'Fail', body: String(i) })

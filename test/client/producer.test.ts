@@ -28,7 +28,7 @@ async function start(
   given: Partial<ProducerOptions> = {}
 ): Promise<Producer> {
   const producer = new Producer({
-    group: 'PG',
+    producerGroup: 'PG',
     nameServers: nameServer.address,
     // Tests count sends and delay responses: a stall must not cause a retry.
     sendTimeoutMs: TIMEOUT_MS,
@@ -211,7 +211,7 @@ t.test('permanent errors are not retried; transient ones are, a few times', asyn
   const monotonicMs = (): number =>
     platform.clock.monotonicMs() + (nameServer.asked > asked ? 60_000 : 0)
   const clock = { ...platform.clock, monotonicMs }
-  const producer = await start(t, nameServer, { retries: 2, platform: { ...platform, clock } })
+  const producer = await start(t, nameServer, { sendRetries: 2, platform: { ...platform, clock } })
   const broker = brokers[0]!
   broker.answer = reject(13, 'the message is illegal')
   await t.rejects(producer.send({ topic: 'T', body: 'x' }), {
@@ -335,7 +335,7 @@ t.test('no route, no leader and no name server each have an error of their own',
     code: 'NO_LEADER',
     retryable: true
   })
-  const lost = new Producer({ group: 'PG', nameServers: '127.0.0.1:1', retryWithinMs: 200 })
+  const lost = new Producer({ producerGroup: 'PG', nameServers: '127.0.0.1:1', retryWithinMs: 200 })
   await t.rejects(lost.start(), { code: 'NO_NAME_SERVER' })
   await lost.close()
 })
@@ -357,7 +357,10 @@ t.test('a request waits for a leader, as every send does', async t => {
 
 t.test('a second name server is asked when the first is gone', async t => {
   const { nameServer, brokers } = await scripted(t, 1)
-  const producer = new Producer({ group: 'PG', nameServers: ['127.0.0.1:1', nameServer.address] })
+  const producer = new Producer({
+    producerGroup: 'PG',
+    nameServers: ['127.0.0.1:1', nameServer.address]
+  })
   t.teardown(() => producer.close())
   await producer.start()
   await producer.send({ topic: 'T', body: 'x' })
@@ -432,19 +435,22 @@ t.test('a consumer unregisters only after the response to its last heartbeat', a
 
 t.test('wrong arguments are rejected before anything is sent', async t => {
   const { nameServer, brokers } = await scripted(t, 1)
-  const options = { nameServers: nameServer.address, group: 'G' }
+  const options = { nameServers: nameServer.address, producerGroup: 'G' }
   for (const nameServers of ['', 'host:', 'host:0', 'host:99999', []]) {
-    t.throws(() => new Producer({ group: 'G', nameServers }), { code: 'BAD_ARGUMENT' })
+    t.throws(() => new Producer({ producerGroup: 'G', nameServers }), { code: 'BAD_ARGUMENT' })
   }
   for (const group of ['', 'a b', 'x'.repeat(256)]) {
-    t.throws(() => new Producer({ ...options, group }), { code: 'BAD_ARGUMENT' })
+    t.throws(() => new Producer({ ...options, producerGroup: group }), { code: 'BAD_ARGUMENT' })
   }
   t.throws(() => new Producer({ ...options, inFlightMax: 0 }), { code: 'BAD_ARGUMENT' })
   const listener = (): void => {}
-  t.throws(() => new PushConsumer({ ...options, listener, messageModel: 'broadcasting' }), {
-    code: 'BAD_ARGUMENT',
-    message: /offsetDirectory/
-  })
+  t.throws(
+    () => new PushConsumer({ ...options, group: 'G', listener, messageModel: 'broadcasting' }),
+    {
+      code: 'BAD_ARGUMENT',
+      message: /offsetDirectory/
+    }
+  )
   const producer = await start(t, nameServer)
   for (const bad of [
     { topic: '' },

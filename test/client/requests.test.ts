@@ -8,8 +8,8 @@ t.test('with one broker', async t => {
 
   t.test('a request gets the reply of its consumer', async t => {
     await cluster.topic('Asked', 2)
-    const requester = await producerOf(t, cluster, { group: 'Askers' })
-    const responder = await producerOf(t, cluster, { group: 'Answerers' })
+    const requester = await producerOf(t, cluster, { producerGroup: 'Askers' })
+    const responder = await producerOf(t, cluster, { producerGroup: 'Answerers' })
     const { got } = await consume(t, cluster, 'Asked', {
       listener: async ([message]) => {
         got.add(message!)

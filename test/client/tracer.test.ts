@@ -10,7 +10,7 @@ t.test('with one broker', async t => {
   t.test('message events are published to the trace topic', async t => {
     await cluster.topic('Traced', 1)
     const reader = await consume(t, cluster, 'RMQ_SYS_TRACE_TOPIC', { group: 'TraceReaders' })
-    const producer = await producerOf(t, cluster, { group: 'Tracers', trace: true })
+    const producer = await producerOf(t, cluster, { producerGroup: 'Tracers', trace: true })
     const sent = await producer.send({ topic: 'Traced', body: 'x', tag: 'A', keys: ['k1', 'k2'] })
     let fail = true
     const { consumer } = await consume(t, cluster, 'Traced', {
@@ -25,7 +25,7 @@ t.test('with one broker', async t => {
       }
     })
     const transactions = new TransactionProducer({
-      group: 'TxTracers',
+      producerGroup: 'TxTracers',
       nameServers: cluster.nameServer,
       trace: true,
       listener: { executeLocal: () => 'rollback', checkLocal: () => 'rollback' }

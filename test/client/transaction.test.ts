@@ -26,7 +26,7 @@ t.test('a transaction ends as the listener decides', async t => {
   const checked = new Collector<ReceivedMessage>()
   let later: TransactionVerdict | 'throw' = 'commit'
   const producer = new TransactionProducer({
-    group: 'PG',
+    producerGroup: 'PG',
     nameServers: cluster.nameServer,
     compressFromBytes: 100,
     listener: {
@@ -106,9 +106,9 @@ t.test('a failed store starts no transaction; an unsafe one is rolled back', asy
   const [broker] = brokers
   let calls = 0
   const producer = new TransactionProducer({
-    group: 'PG',
+    producerGroup: 'PG',
     nameServers: nameServer.address,
-    retries: 0,
+    sendRetries: 0,
     listener: {
       executeLocal: () => {
         calls++
@@ -158,7 +158,7 @@ t.test('a transaction outlives the leader that it began with (3 brokers)', async
   await cluster.topic('Tx', 1)
   const asked = new Collector<ReceivedMessage>()
   const producer = new TransactionProducer({
-    group: 'PG',
+    producerGroup: 'PG',
     nameServers: cluster.nameServer,
     heartbeatIntervalMs: 200,
     listener: {

@@ -68,7 +68,7 @@ t.test('long names of clients fit on a phone', inBrowser(), async t => {
   await cluster.topic('Orders', 2)
   const nameServers = cluster.nameServer
   const instanceName = 'PID_CLIENT_INNER_TRACE_PRODUCER_127.0.0.1:9876'
-  const producer = new Producer({ nameServers, group: 'senders', instanceName })
+  const producer = new Producer({ nameServers, producerGroup: 'senders', instanceName })
   t.teardown(() => producer.close())
   await producer.start()
   await producer.send({ topic: 'Orders', body: 'first' })

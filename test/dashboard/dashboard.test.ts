@@ -13,7 +13,7 @@ import { Collector, startCluster, until } from '../client/cluster.ts'
 import { openConsole as open } from './console.ts'
 
 async function startProducer(t: Test, nameServers: string): Promise<Producer> {
-  const producer = new Producer({ nameServers, group: 'senders' })
+  const producer = new Producer({ nameServers, producerGroup: 'senders' })
   t.teardown(() => producer.close())
   await producer.start()
   return producer

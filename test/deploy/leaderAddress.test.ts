@@ -31,7 +31,7 @@ async function survives(t: import('tap').Test, kind: Balancer): Promise<void> {
   t.teardown(() => fixture.close())
   await fixture.leader()
   const { nameServer: nameServers } = fixture
-  const producer = new Producer({ group: 'P', nameServers })
+  const producer = new Producer({ producerGroup: 'P', nameServers })
   t.teardown(() => producer.close())
   await producer.start()
   const received = new Set<string>()

@@ -40,7 +40,7 @@ t.test('the guide names each member of the option types that the package exports
     /^export interface (\w*(?:Options|Features|Files)|Interval|(?:Next)?Message)\b.*?(?:^|\{)\}/gms
   const options = [...sources.join('\n').matchAll(types)]
     .filter(([, name]) => new RegExp(`\\b${name}\\b`).test(exported))
-    .map(([text]) => text.replace(/@(?:deprecated|internal).*?\*\/\n.*?\n/gs, ''))
+    .map(([text]) => text.replace(/@internal.*?\*\/\n.*?\n/gs, ''))
     .flatMap(text => found(text, /^ {2}(?:readonly )?(\w+)\??:/gm))
   t.ok(options.includes('messagesPerCall') && options.includes('jitter'), 'the scan finds them')
   t.strictSame(

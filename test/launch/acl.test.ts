@@ -51,10 +51,10 @@ t.test('a cluster with access control', { timeout: 480_000 }, async t => {
       })
     const producer = new Producer({
       nameServers,
-      group: 'P',
+      producerGroup: 'P',
       ...READER,
       secretKey: 'no-reader',
-      retries: 0
+      sendRetries: 0
     })
     t.teardown(() => producer.close())
     await producer.start()
@@ -82,7 +82,7 @@ t.test('a cluster with access control', { timeout: 480_000 }, async t => {
     const popping = new PopReader({ nameServers, ...READER, group: 'D', topic: TOPIC })
     t.teardown(() => popping.close())
     await popping.start()
-    const producer = new Producer({ nameServers, group: 'P', ...READER, retries: 0 })
+    const producer = new Producer({ nameServers, producerGroup: 'P', ...READER, sendRetries: 0 })
     t.teardown(() => producer.close())
     await producer.start()
     await t.rejects(producer.send({ topic: TOPIC, body: 'x' }), {

@@ -42,7 +42,7 @@ t.test('a cluster with users and policies', { timeout: 480_000 }, async t => {
   t.match(gateway, { status: 255, stderr: advice }, 'a gateway without an account')
 
   const common = { nameServers: group.nameServer, accessKey: 'app', secretKey: 'app-key' }
-  const producer = new Producer({ ...common, group: 'P', retries: 0 })
+  const producer = new Producer({ ...common, producerGroup: 'P', sendRetries: 0 })
   t.teardown(() => producer.close())
   await producer.start()
   const got: string[] = []

@@ -53,7 +53,7 @@ export class BrokerGroup {
     this.#lines = lines
     const common = { nameServers: nameServer, ...access?.credentials }
     this.admin = new Admin({ ...common, callTimeoutMs: CALL_TIMEOUT_MS })
-    this.producer = new Producer({ ...common, group: 'P' })
+    this.producer = new Producer({ ...common, producerGroup: 'P' })
     t.teardown(async () => {
       await this.producer.close()
       await this.admin.close()

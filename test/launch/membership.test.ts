@@ -65,7 +65,7 @@ t.test('a group grows from three to five and shrinks to three under load', async
   const brokers = founders.map(node => startBroker(t, nameServer, node, founders))
   await Promise.all(brokers.map(broker => broker.says(/boot success/)))
 
-  const producer = new Producer({ nameServers: nameServer, group: 'P' })
+  const producer = new Producer({ nameServers: nameServer, producerGroup: 'P' })
   t.teardown(() => producer.close())
   await producer.start()
   const sent: SendResult[] = []

@@ -33,7 +33,7 @@ t.test('no other user of the machine can read what servers write', async t => {
     `brokerName=b\nbrokerIP1=127.0.0.1\nlistenPort=${port}\nstorePathRootDir=${store}\nnamesrvAddr=127.0.0.1:${nameServer}\nmappedFileSizeCommitLog=8388608\n`
   )
   const first = await startBroker(t, conf)
-  const producer = new Producer({ nameServers: `127.0.0.1:${nameServer}`, group: 'P' })
+  const producer = new Producer({ nameServers: `127.0.0.1:${nameServer}`, producerGroup: 'P' })
   await producer.start()
   // Until the broker has registered, no route exists for the topic.
   const sent = (): Promise<boolean> =>

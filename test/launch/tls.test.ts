@@ -109,7 +109,7 @@ t.test('a cluster that takes nothing but TLS', { ...thorough(), timeout: 480_000
   const admin = new Admin({ nameServers, tls })
   t.after(() => admin.close())
   await admin.createTopic('DefaultCluster', 'Secret', { queues: 1 })
-  const producer = new Producer({ nameServers, group: 'P', tls })
+  const producer = new Producer({ nameServers, producerGroup: 'P', tls })
   t.after(() => producer.close())
   await producer.start()
   await producer.send({ topic: 'Secret', body: 'whispered' })

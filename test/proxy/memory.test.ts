@@ -80,7 +80,7 @@ t.test('a proxy within its memory budget', async t => {
   release()
   t.strictSame(await receiving, [LARGE])
 
-  const producer = new Producer({ group: 'PG', nameServers: cluster.nameServer })
+  const producer = new Producer({ producerGroup: 'PG', nameServers: cluster.nameServer })
   t.teardown(() => producer.close())
   await producer.start()
   for (let i = 0; i < 3; i++) await producer.send({ topic: 'T', body: Buffer.alloc(LARGE) })

@@ -38,7 +38,7 @@ t.test('a consumer that works long acknowledges at any proxy, also after a failo
     clocks.map(clock => startProxy(t, cluster.nameServer, {}, clock))
   )
   const [before, after] = [first!, second!].map(({ port }) => new RpcClient(port, 'c'))
-  const producer = new Producer({ group: 'PG', nameServers: cluster.nameServer })
+  const producer = new Producer({ producerGroup: 'PG', nameServers: cluster.nameServer })
   await producer.start()
   t.teardown(() => Promise.all([before!.close(), after!.close(), producer.close()]))
   const count = 4

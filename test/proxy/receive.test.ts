@@ -37,7 +37,7 @@ async function startFixture(t: Test, members: 1 | 3 = 1): Promise<Fixture> {
   const cluster = await startCluster(t, members)
   await cluster.settled()
   const proxy = await startProxy(t, cluster.nameServer)
-  const producer = new Producer({ group: 'PG', nameServers: cluster.nameServer })
+  const producer = new Producer({ producerGroup: 'PG', nameServers: cluster.nameServer })
   t.teardown(() => producer.close())
   await producer.start()
   const another = (id: string): RpcClient => {

@@ -47,7 +47,7 @@ t.test('operators reach a consumer over its stream of telemetry', async t => {
   })
 
   t.test('to have it consume one message now', async t => {
-    const producer = new Producer({ group: 'PG', nameServers: cluster.nameServer })
+    const producer = new Producer({ producerGroup: 'PG', nameServers: cluster.nameServer })
     t.teardown(() => producer.close())
     await producer.start()
     const { offsetMessageId } = await producer.send({ topic: 'T', body: 'again', tag: 'a' })

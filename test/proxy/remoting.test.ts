@@ -29,7 +29,7 @@ t.test('a client that only reaches the proxy sends, consumes, and is asked by br
   const { consumer, received } = await startConsumer(t, nameServers)
   const producer = new TransactionProducer({
     nameServers,
-    group: 'P',
+    producerGroup: 'P',
     listener: { executeLocal: () => 'unknown', checkLocal: () => 'commit' }
   })
   t.teardown(() => producer.close())
@@ -54,7 +54,7 @@ t.test('consumers share the queues of several broker groups', async t => {
   const proxy = await startProxy(t, a.nameServer, { rocketMQClusterName: 'C' })
   const nameServers = `127.0.0.1:${proxy.remotingPort}`
   const { received } = await startConsumer(t, nameServers, { orderly: true })
-  const producer = new Producer({ nameServers, group: 'P' })
+  const producer = new Producer({ nameServers, producerGroup: 'P' })
   t.teardown(() => producer.close())
   await producer.start()
   for (const brokerName of ['a', 'b'])
@@ -118,7 +118,7 @@ t.test('a new leader is found, and knows who is connected', async t => {
   const proxy = await startProxy(t, cluster.nameServer)
   const nameServers = `127.0.0.1:${proxy.remotingPort}`
   const { received } = await startConsumer(t, nameServers)
-  const producer = new Producer({ nameServers, group: 'P' })
+  const producer = new Producer({ nameServers, producerGroup: 'P' })
   t.teardown(() => producer.close())
   await producer.start()
   await producer.send({ topic: 'T', body: 'before' })

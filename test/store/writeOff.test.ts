@@ -188,7 +188,7 @@ t.test('lost timers delay no others, wait for the write-off, and are then droppe
   onGroup(t, async f => {
     const process = f.cluster.spawnClient(0)
     const nameServers = f.cluster.nameServerAddresses
-    const producer = new Producer({ nameServers, platform: process.platform, group: 'G' })
+    const producer = new Producer({ nameServers, platform: process.platform, producerGroup: 'G' })
     await producer.start()
     const lost = names('my timer ', 0, 9)
     for (const body of [...lost, 'intact'])

@@ -145,7 +145,7 @@ t.test('the clock does not jump during a delivery that a timer of the broker beg
 t.test('a popped message is redelivered, and an open transaction is checked', async t => {
   await using cluster = await startCluster()
   const nameServers = cluster.address
-  await using producer = new Producer({ nameServers, group: 'p' })
+  await using producer = new Producer({ nameServers, producerGroup: 'p' })
   await producer.start()
   await producer.send({ topic: 'Popped', body: 'x' })
   const consumer = new PopReader({ nameServers, group: 'g', topic: 'Popped' })
@@ -160,7 +160,7 @@ t.test('a popped message is redelivered, and an open transaction is checked', as
   const checked = new Collector<string>()
   await using shop = new TransactionProducer({
     nameServers,
-    group: 't',
+    producerGroup: 't',
     listener: {
       executeLocal: () => 'unknown',
       checkLocal: message => {

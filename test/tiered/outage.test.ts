@@ -24,7 +24,7 @@ t.test('an hour of 503 with killed leaders fails no send and loses no message', 
       await scheduler.delay(PAUSE_MS)
       await admin.createTopic(CLUSTER, 'T', { queues: 1 })
       await admin.close()
-      const producer = new Producer({ ...options, group: 'P' })
+      const producer = new Producer({ ...options, producerGroup: 'P' })
       await producer.start()
       let sent = 0
       // A send that fails ends the test.

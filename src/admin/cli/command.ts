@@ -211,7 +211,7 @@ export class CommandContext {
     }: { trace?: boolean; nameServers?: string; credentials?: ToolCredentials | null } = {}
   ): Promise<Producer> {
     const producer = new Producer({
-      group,
+      producerGroup: group,
       trace,
       nameServers: nameServers ?? [...this.nameServers],
       platform: this.platform,

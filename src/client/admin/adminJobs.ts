@@ -52,8 +52,6 @@ export interface RepeatingJob {
   readonly topic: string
   /** Identifies the job within its topic. */
   readonly name: string
-  /** @deprecated Use `name`. */
-  readonly key: string
   /** The schedule, such as `0 7 * * 1-5`; for an interval, `@every 5000ms`. */
   readonly cron: string
   /** Zone of the schedule, such as `Europe/Berlin`. */
@@ -77,9 +75,7 @@ export interface RepeatingJob {
 
 /** Selects messages of a topic by id, by one of their `keys`, or by deduplication key. */
 export type MessageSelector =
-  | { readonly messageId: string }
-  | { readonly key: string }
-  | { readonly deduplicationKey: string }
+  { readonly messageId: string } | { readonly key: string } | { readonly deduplicationKey: string }
 
 /** A delayed message or pending retry, including one that was cancelled. */
 export interface WaitingMessage {
@@ -165,11 +161,11 @@ export class JobAdmin {
       for (let after: string | null = null; after !== ''; ) {
         const { response } = await send(RequestCode.LIST_REPEATING_JOBS, { key: name, after })
         const page: RepeatingJobList = response.decodeBody()
-        for (const job of page.jobs)
+        for (const { key, ...job } of page.jobs)
           if (namespace.full(job.topic) === job.topic)
             jobs.push({
               ...job,
-              name: job.key,
+              name: key,
               topic: namespace.plain(job.topic),
               startAtMs: job.startAtMs || null,
               endAtMs: job.endAtMs || null,

@@ -13,7 +13,7 @@ import { queueOfKey } from '../cluster/queue.ts'
 import type { MessageListener } from '../consume/listener.ts'
 import type { PushConsumer } from '../consume/pushConsumer.ts'
 import { badArgument, ClientError } from '../errors.ts'
-import { checkGroup, checkOptions, renamed, resolveOptions } from '../options.ts'
+import { checkGroup, checkOptions, checkRenamed, resolveOptions } from '../options.ts'
 import type { Progress, ProgressOptions } from '../read/reports.ts'
 import { sequencerKeyOf } from '../send/keyOrder.ts'
 import type { Producer } from '../send/producer.ts'
@@ -194,6 +194,7 @@ export class Client {
     options: EveryOptions = {}
   ): Promise<RepeatingJob> {
     checkOptions(options)
+    checkRenamed(options, 'key', 'name')
     checkNames('every', options)
     const body = await encodeFor(topic, value)
     await this.#topics.declare(topic, true)
@@ -533,7 +534,8 @@ export class Client {
     options: TransactionalOptions
   ): TransactionalSend<InputOf<T>> {
     this.#checkOpen()
-    const group = options && renamed(options, 'producerGroup', 'group')
+    checkRenamed(options ?? {}, 'group', 'producerGroup')
+    const group = options?.producerGroup
     if (!group) throw badArgument(NO_GROUP)
     checkOptions(options)
     checkNames('transactional', options)

@@ -4,7 +4,7 @@ import type { SendOptions } from '../send/producerParts.ts'
 import type { RequestOptions } from '../send/requesting.ts'
 
 /** Options of `connect`. All are optional. */
-export interface ConnectOptions extends ProducerOptions {
+export interface ConnectOptions extends Partial<ProducerOptions> {
   /** Aborts the connection attempt. */
   signal?: AbortSignal
 }
@@ -62,8 +62,6 @@ export interface EveryOptions
    * adds a job.
    */
   readonly name?: string
-  /** @deprecated Use `name`. */
-  readonly key?: string
   /** Zone of the schedule, such as `Europe/Berlin`. Default UTC. */
   readonly timeZone?: string
   /** No tick comes before this time: a date, or ms since 1970. */

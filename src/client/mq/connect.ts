@@ -1,7 +1,8 @@
 import { abortable, checkSignal } from '../aborting.ts'
 import { ClientError, wrapError } from '../errors.ts'
-import { checkOptions, renamed } from '../options.ts'
+import { checkOptions } from '../options.ts'
 import { Producer } from '../send/producer.ts'
+import { checkFormerNames } from '../send/producerOptions.ts'
 import { Client } from './client.ts'
 import type { ConnectOptions } from './clientOptions.ts'
 import { checkNames } from './optionNames.ts'
@@ -29,15 +30,16 @@ export async function connect(
   const isAddress = typeof nameServers === 'string' || Array.isArray(nameServers)
   const options = isAddress ? { ...provided, nameServers } : (nameServers ?? provided)
   checkOptions(options)
+  checkFormerNames(options)
   checkNames('connect', options)
-  const { signal, group: _, ...others } = options as ConnectOptions
+  const { signal, ...others } = options as ConnectOptions
   checkSignal(signal)
   const client = {
     whenFull: 'wait' as const,
     // Binary headers cost both sides less than JSON.
     serialization: 'ROCKETMQ' as const,
     ...others,
-    producerGroup: renamed(options as ConnectOptions, 'producerGroup', 'group') ?? GROUP_DEFAULT
+    producerGroup: others.producerGroup ?? GROUP_DEFAULT
   }
   const producer = new Producer(client)
   try {

@@ -14,7 +14,7 @@ import { withFailoverRetries } from '../cluster/failoverRetries.ts'
 import { type MessageQueue, queueOfKey } from '../cluster/queue.ts'
 import { badArgument } from '../errors.ts'
 import type { Message } from '../message/outgoing.ts'
-import { integer, renamed } from '../options.ts'
+import { integer } from '../options.ts'
 import type { Producer } from '../send/producer.ts'
 import type { ProducerParts, SendOptions } from '../send/producerParts.ts'
 import type { DuplicateLookup, SendResult } from '../send/sendRequest.ts'
@@ -140,12 +140,11 @@ export class Jobs {
       endAtMs: timeOf('endDate', options.endDate),
       missedTicks
     }
-    const named = renamed(options, 'name', 'key')
-    for (const [name, text] of Object.entries({ timeZone, name: named ?? '' }))
+    for (const [name, text] of Object.entries({ timeZone, name: options.name ?? '' }))
       if (typeof text !== 'string') throw badArgument(`${name} must be a string`)
     const marks = { sysFlag: 0, properties: priorityProperty(options) }
     const { topic, body, propertiesText } = prepare(message, marks)
-    const key = named ?? digest(cron, timeZone, body).slice(0, 16)
+    const key = options.name ?? digest(cron, timeZone, body).slice(0, 16)
     const holders = (await this.admin.repeating(message.topic, key)).map(job => job.brokerName)
     const job = await withFailoverRetries(instance, topic, producer.retryWithinMs, async () => {
       const queues = await sender.queues(topic, true)
@@ -173,7 +172,6 @@ export class Jobs {
       return {
         topic: message.topic,
         name: key,
-        key,
         cron,
         timeZone,
         ...bounds,

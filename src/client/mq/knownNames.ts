@@ -2,7 +2,7 @@ import { nearestName } from '../../protocol/index.ts'
 import { badArgument } from '../errors.ts'
 
 /** The compiler ensures that no option is missing. All work, but only `true` ones are suggested. */
-export type Names<Options> = Readonly<Record<keyof Options, true | 'deprecated' | 'internal'>>
+export type Names<Options> = Readonly<Record<keyof Options, true | 'internal'>>
 
 /** Option names of other libraries, and short forms. */
 const ALIASES: Readonly<Record<string, string>> = {

@@ -44,7 +44,6 @@ const JOB: Names<JobOptions> = {
 }
 const EVERY: Names<EveryOptions> = {
   name: true,
-  key: 'deprecated',
   timeZone: true,
   startDate: true,
   endDate: true,
@@ -103,11 +102,9 @@ const CONNECT: Names<ConnectOptions & ConsoleClientOptions> = {
   routePollIntervalMs: true,
   heartbeatIntervalMs: true,
   producerGroup: true,
-  group: 'deprecated',
   sendTimeoutMs: true,
   retryWithinMs: true,
   sendRetries: true,
-  retries: 'deprecated',
   compressFromBytes: true,
   compression: true,
   compressLevel: true,
@@ -120,7 +117,7 @@ const CONNECT: Names<ConnectOptions & ConsoleClientOptions> = {
   newTopicQueues: true,
   signal: true
 }
-const TRANSACTIONAL: Names<TransactionalOptions> = { producerGroup: true, group: 'deprecated' }
+const TRANSACTIONAL: Names<TransactionalOptions> = { producerGroup: true }
 const DEAD_LETTERS: Names<DeadLetterOptions> = { all: true }
 const PROGRESS: Names<ProgressOptions> = { group: true }
 const QUEUED: Names<QueuedOptions> = { limit: true, after: true }

@@ -29,20 +29,13 @@ const DISCARDED =
   'the work was done, but its message was discarded before: the check of another process returned false, or the work took longer than the broker keeps checking. Send the value with send(), and let the check return undefined for work that may still be running'
 
 /** Options of `transactional`. */
-export type TransactionalOptions =
-  | {
-      /**
-       * Producer group of this application and topic. After a crash, brokers check back with any of
-       * its members. Applications that do not share the database of `check` need their own groups.
-       */
-      readonly producerGroup: string
-      readonly group?: undefined
-    }
-  | {
-      readonly producerGroup?: undefined
-      /** @deprecated Use `producerGroup`. */
-      readonly group: string
-    }
+export interface TransactionalOptions {
+  /**
+   * Producer group of this application and topic. After a crash, brokers check back with any of
+   * its members. Applications that do not share the database of `check` need their own groups.
+   */
+  readonly producerGroup: string
+}
 
 /**
  * Reports whether the local work was done: true delivers the message, false discards it, and

@@ -113,12 +113,7 @@ export class Producer {
     this.#tracer =
       trace === null
         ? null
-        : new Tracer(
-            this.#instance,
-            options.producerGroup ?? options.group!,
-            trace.topic,
-            binaryHeaders
-          )
+        : new Tracer(this.#instance, options.producerGroup, trace.topic, binaryHeaders)
     const faults = this.#options.sendLatencyFaultEnable
       ? new LatencyFaults(resolved.platform.clock)
       : null

@@ -2,7 +2,7 @@ import { resolveGroup } from '../cluster/namespace.ts'
 import { badArgument } from '../errors.ts'
 import { type Compressor, compressorOf } from '../message/compression.ts'
 import type { ClientOptions } from '../options.ts'
-import { checkOptions, integer, positive, renamed } from '../options.ts'
+import { checkOptions, checkRenamed, integer, positive } from '../options.ts'
 
 const MIB = 1_048_576
 
@@ -23,11 +23,9 @@ export interface BatchingOptions {
 export interface ProducerOptions extends ClientOptions {
   /**
    * Producer group. Brokers check back with its members about unfinished transactions, and push
-   * replies to them. Required, except by `connect`.
+   * replies to them. Optional for `connect`.
    */
-  producerGroup?: string
-  /** @deprecated Use `producerGroup`. */
-  group?: string
+  producerGroup: string
   /** Time for one attempt, ms. Default 3000. */
   sendTimeoutMs?: number
   /**
@@ -40,8 +38,6 @@ export interface ProducerOptions extends ClientOptions {
    * Default 2.
    */
   sendRetries?: number
-  /** @deprecated Use `sendRetries`. */
-  retries?: number
   /**
    * Body size from which bodies are compressed. Infinity for never. Batches are never compressed.
    * Default 4096.
@@ -95,9 +91,16 @@ export interface ResolvedProducerOptions {
   readonly newTopicQueues: number
 }
 
+/** Throws BAD_ARGUMENT for the names that a producer's options had before 0.3.0. */
+export function checkFormerNames(options: object): void {
+  checkRenamed(options, 'group', 'producerGroup')
+  checkRenamed(options, 'retries', 'sendRetries')
+}
+
 export function resolveProducerOptions(options: ProducerOptions): ResolvedProducerOptions {
   checkOptions(options)
-  const plain = renamed(options, 'producerGroup', 'group')
+  checkFormerNames(options)
+  const plain: string | undefined = options.producerGroup
   if (plain === undefined) throw badArgument('the option producerGroup is missing: name the group')
   const group = resolveGroup({ ...options, group: plain })
   const batching = options.batching === true ? {} : options.batching
@@ -106,7 +109,7 @@ export function resolveProducerOptions(options: ProducerOptions): ResolvedProduc
     group,
     sendTimeoutMs: positive('sendTimeoutMs', options.sendTimeoutMs, 3_000),
     retryWithinMs: positive('retryWithinMs', options.retryWithinMs, 10_000),
-    retries: integer('sendRetries', renamed(options, 'sendRetries', 'retries'), 2, 0),
+    retries: integer('sendRetries', options.sendRetries, 2, 0),
     compressFromBytes: options.compressFromBytes ?? 4_096,
     compressor: compressorOf(options.compression ?? 'zlib', options.compressLevel ?? 5),
     sendLatencyFaultEnable: options.sendLatencyFaultEnable ?? false,

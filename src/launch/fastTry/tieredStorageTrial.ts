@@ -18,7 +18,12 @@ const POLL_MS = 500
 export async function readFromBucket(session: FastTrySession, leader: Member): Promise<void> {
   const { layout, platform, credentials, print } = session
   const { clock, random } = platform
-  const options = { nameServers: layout.namesrvAddress, platform, group: GROUP, ...credentials }
+  const options = {
+    nameServers: layout.namesrvAddress,
+    platform,
+    producerGroup: GROUP,
+    ...credentials
+  }
   const producer = new Producer(options)
   const admin = new Admin(options)
   const logOffset = async (which: 'Min' | 'Max'): Promise<number> => {

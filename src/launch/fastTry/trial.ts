@@ -12,7 +12,12 @@ const POLL_MS = 100
 /** Sends a few messages, reads them back from their queues, and prints them. */
 export async function exchangeMessages(session: FastTrySession): Promise<void> {
   const { layout, platform, credentials, print } = session
-  const options = { nameServers: layout.namesrvAddress, platform, group: GROUP, ...credentials }
+  const options = {
+    nameServers: layout.namesrvAddress,
+    platform,
+    producerGroup: GROUP,
+    ...credentials
+  }
   const producer = new Producer(options)
   const admin = new Admin(options)
   try {

@@ -272,7 +272,7 @@ t.test('delayed messages and transactions find their queue after it has moved', 
   await mqadmin(t, a, 'updateStaticTopic -b a -t Late -qn 1')
   const decided = new Collector<() => void>()
   const producer = new TransactionProducer({
-    group: 'PT',
+    producerGroup: 'PT',
     nameServers: a.nameServer,
     listener: {
       executeLocal: () =>

@@ -82,7 +82,7 @@ t.test('a kind rejects the features that would have no effect or do harm', async
   await t.rejects(mq.every('@yearly', 'Chats', 1), /lite parent, which does not support recurring/)
   await put(cluster, 'Plain', 1)
   await t.rejects(mq.send('Plain', 1, { liteTopic: 'a' }), /does not support lite topics/)
-  await mq.every('@yearly', 'Plain', 1, { key: 'k' })
+  await mq.every('@yearly', 'Plain', 1, { name: 'k' })
   await t.rejects(put(cluster, 'Plain', 1, LITE), /remove the topic's recurring jobs first/)
 })
 
@@ -132,11 +132,11 @@ t.test('duplicates are found after their sharding key has moved to another group
 t.test('a broker group with recurring jobs is not drained by accident', async t => {
   const { a, b } = await twoGroups(t)
   await put(a, 'Reports', 1)
-  await (await clientOf(t, a)).every('@yearly', 'Reports', 1, { key: 'yearly' })
+  await (await clientOf(t, a)).every('@yearly', 'Reports', 1, { name: 'yearly' })
   await put(b, 'Reports', 1)
   await t.rejects(mqadmin(t, a, 'wipeWritePerm -b a'), /recurring jobs, such as yearly of Reports/)
   await mqadmin(t, a, 'wipeWritePerm -b a --force')
-  await (await clientOf(t, a)).every('@yearly', 'Reports', 1, { key: 'yearly' })
+  await (await clientOf(t, a)).every('@yearly', 'Reports', 1, { name: 'yearly' })
   await t.resolves(mqadmin(t, a, 'wipeWritePerm -b a'), 'defining the job again has moved it')
 })
 

@@ -281,7 +281,7 @@ t.test(
     /** Sends until the returned function is called. */
     const load = async (secretKey: string, more = {}): Promise<() => Promise<void>> => {
       const producer = new Producer({
-        group: 'PG',
+        producerGroup: 'PG',
         nameServers: namesrvAddr,
         accessKey: 'shop',
         secretKey,

@@ -257,7 +257,7 @@ t.test('with one broker', async t => {
         checked.push(id)
         return id === 3
       },
-      { group: 'bookings' }
+      { producerGroup: 'bookings' }
     )
     await using _ = await mq.consume(topic('Booked', Order), { group: 'booked' }, ({ id }) => {
       got.add(id)
@@ -290,7 +290,7 @@ t.test('with one broker', async t => {
         asked.add(value)
         return done.has(value)
       },
-      { group: 'slow-work' }
+      { producerGroup: 'slow-work' }
     )
     await using _ = await mq.consume('Slow', { group: 'slow' }, value => got.add(value))
     const work = async (): Promise<string> => {
@@ -315,10 +315,10 @@ t.test('with one broker', async t => {
         asked.add(value)
         return output.get(value)
       }
-      const sendSlowly = other.transactional('Shared', check, { group: 'sharing' })
+      const sendSlowly = other.transactional('Shared', check, { producerGroup: 'sharing' })
       await using _ = await mq.consume('Shared', { group: 'shared' }, value => got.add(value))
       // The broker checks the members round robin, and the sender does not know yet.
-      mq.transactional('Shared', check, { group: 'sharing' })
+      mq.transactional('Shared', check, { producerGroup: 'sharing' })
       const { transactions } = cluster.leader().store.tables
       await sendSlowly('unknown', () => asked.reach(1))
       t.strictSame(await got.reach(1), ['unknown'])
@@ -338,12 +338,12 @@ t.test('with one broker', async t => {
       onError: ({ message }) => void reported.add(message)
     })
     const checkOfShop = (value: unknown): boolean => booked.has(value)
-    const send = shop.transactional('Mixed', checkOfShop, { group: 'mixed' })
+    const send = shop.transactional('Mixed', checkOfShop, { producerGroup: 'mixed' })
     const other = (value: unknown): boolean => {
       asked.add(value)
       return false
     }
-    importer.transactional('Mixed', other, { group: 'mixed' })
+    importer.transactional('Mixed', other, { producerGroup: 'mixed' })
     const got = new Collector<unknown>()
     await using _ = await mq.consume('Mixed', { group: 'mixed-readers' }, value => got.add(value))
     // The process dies after its work: only the importer is left to respond.
@@ -355,7 +355,7 @@ t.test('with one broker', async t => {
     t.match(await reported.reach(1), [/another check for the group mixed/])
     t.equal(transactions.size, 1, 'nothing is discarded')
     const again = await connect(cluster.nameServer)
-    again.transactional('Mixed', checkOfShop, { group: 'mixed' })
+    again.transactional('Mixed', checkOfShop, { producerGroup: 'mixed' })
     t.strictSame(await got.reach(1), ['shop'])
     await Promise.all([importer.close(), again.close()])
     void dying
@@ -363,9 +363,10 @@ t.test('with one broker', async t => {
 
   t.test('a group has one check in a program', async t => {
     const check = (): boolean => true
-    mq.transactional('Once', check, { group: 'once' })
+    t.throws(() => mq.transactional('Once', check, { group: 'once' } as never), /use producerGroup/)
+    mq.transactional('Once', check, { producerGroup: 'once' })
     for (const topic of ['Once', 'Twice'])
-      t.throws(() => mq.transactional(topic, () => false, { group: 'once' }), {
+      t.throws(() => mq.transactional(topic, () => false, { producerGroup: 'once' }), {
         code: 'BAD_ARGUMENT',
         message: /the group once already has a check/
       })
@@ -574,7 +575,8 @@ t.test('with one broker', async t => {
       (client: typeof mq) => client.request('T', 1, {} as never, {}),
       (client: typeof mq) => client.respond('T', undefined as never, () => 1),
       async (client: typeof mq) => client.transactional('T', () => true, undefined as never),
-      async (client: typeof mq) => client.transactional('T', undefined as never, { group: 'g' }),
+      async (client: typeof mq) =>
+        client.transactional('T', undefined as never, { producerGroup: 'g' }),
       async (client: typeof mq) => client.deadLetters(undefined as never),
       async (client: typeof mq) => client.on('error' as never, () => {}),
       async () => topic('T', { parse() {} } as never),

@@ -253,11 +253,11 @@ t.test("recurring jobs take Spring's expressions, intervals and bounds", async t
   const DAY_MS = 24 * HOUR_MS
   const startDate = (Math.floor(cluster.nowMs / (7 * DAY_MS)) + 2) * 7 * DAY_MS + 1
   const firstOf = async (cron: string) =>
-    (await mq.every(cron, 'Spring', 1, { key: 'k', startDate })).nextAtMs - startDate + 1
+    (await mq.every(cron, 'Spring', 1, { name: 'k', startDate })).nextAtMs - startDate + 1
   t.equal(await firstOf('0 0/5 * * * ?'), 300_000)
   t.equal(await firstOf('0 0 0 ? * FRI *'), DAY_MS, 'the weeks since 1970 begin on Thursday')
   const { nextAtMs } = await mq.every('0 15 10 L-2 * ?', 'Spring', 1, {
-    key: 'k',
+    name: 'k',
     startDate: new Date('2099-02-01')
   })
   t.equal(new Date(nextAtMs).toISOString(), '2099-02-26T10:15:00.000Z')

@@ -50,9 +50,7 @@ t.test('jobs in the cluster for tests', async t => {
     await mq.consume('Reports', { group: 'reports', tags: 'daily' }, (_, each) => got.add(each))
     cluster.advance(job!.nextAtMs - cluster.nowMs + DAY_MS)
     await got.reach(2)
-    const { name, ...others } = options
-    // As 0.2.0 called it.
-    await mq.every('0 8 * * *', 'Reports', 'new', { ...others, key: name })
+    await mq.every('0 8 * * *', 'Reports', 'new', options)
     cluster.advance(HOUR_MS)
     const ticks = (await got.reach(3)).map(each => [
       each.scheduledAtMs! - job!.nextAtMs,
@@ -87,13 +85,17 @@ t.test('jobs in the cluster for tests', async t => {
       code: 'REFUSED',
       message: /not a cron expression/
     })
+    await t.rejects(
+      mq.every('@daily', 'Bad', 1, { key: 'a' } as never),
+      /key was renamed: use name/
+    )
     await t.rejects(mq.every('@daily', 'Bad', 1, { timeZone: 'Nowhere' }), /not a time zone/)
     await t.rejects(mq.every('@daily', 'Bad', 'x'.repeat(65_536)), /recurring job is 65536/)
     await t.rejects(mq.every('*/3 0 0 1 1 *', 'Greedy', 1), /too many/, 'each tick a minute counts')
-    await mq.every('*/6 0 0 1 1 *', 'Greedy', 1, { key: 'a' })
+    await mq.every('*/6 0 0 1 1 *', 'Greedy', 1, { name: 'a' })
     await t.rejects(mq.every('@yearly', 'Greedy', 1), /Greedy has too many recurring jobs/)
-    await mq.every('*/6 0 0 1 1 *', 'Greedy', 2, { key: 'a' })
-    await mq.every('@yearly', 'Modest', 1, { key: 'a' })
+    await mq.every('*/6 0 0 1 1 *', 'Greedy', 2, { name: 'a' })
+    await mq.every('@yearly', 'Modest', 1, { name: 'a' })
     for (const topic of ['Greedy', 'Modest']) t.ok(await mq.removeRepeatingJob(topic, 'a'))
   })
 

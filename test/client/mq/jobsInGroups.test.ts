@@ -31,7 +31,7 @@ t.test('jobs hold over the death of a leader', async t => {
   const first = await cluster.settled()
   for (const topic of ['Ticks', 'Once', 'Queued']) await cluster.topic(topic, 1)
   const setter = await connect(cluster.nameServer, quiet)
-  const job = await setter.every('* * * * * *', 'Ticks', 1, { key: 'k' })
+  const job = await setter.every('* * * * * *', 'Ticks', 1, { name: 'k' })
   const before = await setter.send('Once', 'before', { deduplicationKey: 'before' })
   await setter.close()
   const mq = await connect(cluster.nameServer, { ...quiet, retryWithinMs: 30_000 })
@@ -117,18 +117,18 @@ t.test('a key belongs to one of several broker groups', async t => {
     return mq
   }
   const early = await connected()
-  for (const key of keys) await early.every('@yearly', 'T', 1, { key })
+  for (const key of keys) await early.every('@yearly', 'T', 1, { name: key })
   const once = (mq: typeof early, key: string) =>
     mq.send('T', key, { deduplicationKey: `early ${key}` })
   for (const key of keys) await once(early, key)
   await b.topic('T', 2)
   const [one, two] = [await connected(), await connected()]
-  for (const key of keys) await one.every('@yearly', 'T', 2, { key })
+  for (const key of keys) await one.every('@yearly', 'T', 2, { name: key })
   const positions = async () => (await two.repeatingJobs('T')).map(job => job.brokerName).join('')
   t.equal(await positions(), 'aaaaaaaa', 'jobs stay when a group is added')
   for (const key of keys) t.ok((await once(two, key)).isDuplicate, 'and so do deduplication keys')
   // Its hash is 98: the third of four queues.
-  await one.every('@yearly', 'T', 2, { key: 'k0', shardingKey: 'b' })
+  await one.every('@yearly', 'T', 2, { name: 'k0', shardingKey: 'b' })
   t.equal(await positions(), 'baaaaaaa', 'unless their sharding key leads elsewhere')
   const send = (mq: typeof one, key: string) => mq.send('T', key, { deduplicationKey: key })
   const sent = await Promise.all(keys.map(key => send(one, key)))
@@ -192,10 +192,10 @@ t.test('accounts see and change their own jobs, and share the limit', async t =>
     return mq
   }
   const [shop, bank, sender] = [await as('shop'), await as('bank'), await as('sender')]
-  for (const key of ['a', 'b']) await shop.every('@yearly', 'Orders', 1, { key })
+  for (const key of ['a', 'b']) await shop.every('@yearly', 'Orders', 1, { name: key })
   await t.rejects(shop.every('@yearly', 'Refunds', 1), /shop has too many/)
-  await bank.every('@yearly', 'Payments', 1, { key: 'own' })
-  t.match(await bank.repeatingJobs('Payments'), [{ key: 'own' }])
+  await bank.every('@yearly', 'Payments', 1, { name: 'own' })
+  t.match(await bank.repeatingJobs('Payments'), [{ name: 'own' }])
   await t.rejects(bank.repeatingJobs(), { code: 'REFUSED' })
   await t.rejects(bank.removeRepeatingJob('Orders', 'a'), { code: 'REFUSED' })
 

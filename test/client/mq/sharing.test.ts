@@ -43,7 +43,7 @@ t.test('transactions of all groups use the connections of their client', async t
       checked.add(`${group} checks ${value}`)
       return true
     }
-    const send = mq.transactional('Booked', check, { group })
+    const send = mq.transactional('Booked', check, { producerGroup: group })
     await t.rejects(send(group, () => Promise.reject(new Error('unknown outcome'))))
   }
   const checks = await cluster.advanceUntil(checked.reach(3))

@@ -269,7 +269,7 @@ t.test('messages that are stored again', async t => {
 
   t.test('a transactional message waits for its rate limit in the broker', async t => {
     await create('Booked')
-    const send = mq.transactional('Booked', () => true, { group: 'shop' })
+    const send = mq.transactional('Booked', () => true, { producerGroup: 'shop' })
     await send(1, () => {}, { shardingKey: 'a' })
     await send(2, () => {}, { shardingKey: 'a', keys: 'second' })
     await mq.consume('Booked', { group: 'booked', consumeFrom, rateByKey: 1 / 60 }, () => {})

@@ -58,7 +58,7 @@ export class Cluster {
   readonly producer = new Producer({
     nameServers: NAME_SERVERS,
     logger: silentLogger,
-    group: 'P',
+    producerGroup: 'P',
     retryWithinMs: 60_000,
     sendTimeoutMs: 20_000,
     compressFromBytes: 2 ** 30

@@ -158,7 +158,7 @@ export const scenes: Record<string, (fixture: Fixture) => Promise<void>> = {
     await cluster.set('transactionCheckInterval', 1_000)
     await cluster.set('transactionCheckMax', 1)
     await using mq = await client()
-    const send = mq.transactional('T', () => undefined, { group: 'unsure' })
+    const send = mq.transactional('T', () => undefined, { producerGroup: 'unsure' })
     const fail = () => send(1, () => Promise.reject(new Error('lost'))).catch(() => {})
     await fire([condition('transactionsDiscarded')], fail)
     await cluster.set('lossWarningHours', 0)

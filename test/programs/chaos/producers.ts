@@ -40,7 +40,11 @@ export class Producers {
   constructor(nameServers: string, recorder: Pick<Recorder, 'add'>, rate: Rate) {
     this.#recorder = recorder
     this.#rate = rate
-    this.#producer = new Producer({ nameServers, ...asApplication, group: 'chaos_producer' })
+    this.#producer = new Producer({
+      nameServers,
+      ...asApplication,
+      producerGroup: 'chaos_producer'
+    })
   }
 
   async open(): Promise<void> {

@@ -177,8 +177,8 @@ export class Fixture {
     const producer = new Producer({
       nameServers: this.#nameServers,
       ...asApplication,
-      group: 'chaos_probe',
-      retries: 0,
+      producerGroup: 'chaos_probe',
+      sendRetries: 0,
       retryWithinMs: CALL_TIMEOUT_MS
     })
     try {

@@ -30,7 +30,7 @@ export class Load {
   constructor(topic: string, ways: readonly ClientOptions[]) {
     this.#topic = topic
     const onError = (): void => {}
-    this.#producers = ways.map(way => new Producer({ ...way, group: 'shop-load', onError }))
+    this.#producers = ways.map(way => new Producer({ ...way, producerGroup: 'shop-load', onError }))
     this.#consumer = new PushConsumer({
       ...ways[0]!,
       onError,

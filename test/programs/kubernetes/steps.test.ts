@@ -397,7 +397,7 @@ t.test('groups get their users and topics, and a new one its share', async t => 
   const billing = (await admin.topics.groups(b.address)).get('billing')
   t.equal(billing?.attributes.get('key.max.rate'), '5')
 
-  const producer = new Producer({ nameServers, ...account, group: 'shop' })
+  const producer = new Producer({ nameServers, ...account, producerGroup: 'shop' })
   t.teardown(() => producer.close())
   await producer.start()
   await producer.send({ topic: 'Plain', body: 'm' }, { queue: plainAt('b') })

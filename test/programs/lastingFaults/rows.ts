@@ -27,7 +27,7 @@ function rate(mbit: number): string[] {
 }
 
 async function bulkProducer({ nameServers }: Cluster): Promise<Producer> {
-  const producer = new Producer({ nameServers, group: 'bulk', compressFromBytes: Infinity })
+  const producer = new Producer({ nameServers, producerGroup: 'bulk', compressFromBytes: Infinity })
   await producer.start()
   return producer
 }

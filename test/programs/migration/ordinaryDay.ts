@@ -15,7 +15,7 @@ const JOBS = 20
 export class OrdinaryDay {
   readonly topic: string
   readonly #masterClient: MasterClient
-  readonly #producer = new Producer({ ...CLIENT, group: 'DayProducer' })
+  readonly #producer = new Producer({ ...CLIENT, producerGroup: 'DayProducer' })
   readonly #consumers: PushConsumer[] = []
   /** Bodies for which the failing handler was called. */
   readonly #attempts: string[] = []

@@ -50,7 +50,12 @@ export class Traffic {
 
   constructor(producer: Credentials) {
     const { accessKey, secretKey } = producer
-    this.#producer = new Producer({ ...CLIENT, accessKey, secretKey, group: 'TrafficProducer' })
+    this.#producer = new Producer({
+      ...CLIENT,
+      accessKey,
+      secretKey,
+      producerGroup: 'TrafficProducer'
+    })
   }
 
   /** With `hasTimers`, timer messages fall due all the time. */

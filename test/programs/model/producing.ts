@@ -231,7 +231,7 @@ function senderOf(environment: Environment, topic: Topic): TransactionalSend<str
   if (!senders.has(topic))
     senders.set(
       topic,
-      environment.mq.transactional(topic.name, isCommitted, { group: `p-${topic.name}` })
+      environment.mq.transactional(topic.name, isCommitted, { producerGroup: `p-${topic.name}` })
     )
   return senders.get(topic)!
 }

@@ -48,7 +48,11 @@ export async function populate(
   await admin.close()
   await runAsOperator(accountCommands(nameServers, resources))
   const client = { nameServers, platform, ...NEIGHBOUR, retryWithinMs: TIMEOUT_MS }
-  const producer = new Producer({ ...client, group: 'cards', compressFromBytes: 2 * BODY_BYTES })
+  const producer = new Producer({
+    ...client,
+    producerGroup: 'cards',
+    compressFromBytes: 2 * BODY_BYTES
+  })
   await producer.start()
   await eachQueue(backlog, queue =>
     producer.send({ topic: queue.topic, body: bodyOf(queue) }, { queue })

@@ -21,7 +21,7 @@ export class SendLoad {
   #burstEndMs = 0
 
   constructor(nameServers: string) {
-    this.#producer = new Producer({ nameServers, ...asApplication, group: 'P' })
+    this.#producer = new Producer({ nameServers, ...asApplication, producerGroup: 'P' })
   }
 
   async start(): Promise<void> {

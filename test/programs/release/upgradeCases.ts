@@ -132,7 +132,7 @@ async function sendToRecreatedTopic(
 ): Promise<number> {
   const topic = 'Recreated'
   await createInAllGroups(admin, topic, QUEUES)
-  const producer = new Producer({ nameServers, ...asApplication, group: 'R' })
+  const producer = new Producer({ nameServers, ...asApplication, producerGroup: 'R' })
   await producer.start()
   const { queueOffset } = await producer
     .send({ topic, body: 'x' }, { queue: { topic, brokerName: FIRST_GROUP, queueId } })

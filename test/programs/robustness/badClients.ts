@@ -47,7 +47,7 @@ function show(when: string, report: TargetReport, healthy: HealthyClient): void 
 }
 
 try {
-  const producer = new Producer({ nameServers: nameServer, group: 'crowd' })
+  const producer = new Producer({ nameServers: nameServer, producerGroup: 'crowd' })
   await producer.start()
   const fat = Buffer.alloc(1_000_000, 'f')
   await producer.send({ topic: 'Fat', body: 'makes the topic' })

@@ -49,8 +49,8 @@ export class HealthyClient {
     this.#topic = `${name}-topic`
     this.#producer = new Producer({
       nameServers: nameServer,
-      group: `${name}-producers`,
-      retries: 0,
+      producerGroup: `${name}-producers`,
+      sendRetries: 0,
       retryWithinMs: timeoutMs,
       sendTimeoutMs: timeoutMs,
       callTimeoutMs: timeoutMs

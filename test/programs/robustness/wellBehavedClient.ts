@@ -39,7 +39,7 @@ export class WellBehavedClient {
     this.#topic = `${name}-topic`
     this.#group = `${name}-group`
     this.#admin = new Admin({ nameServers: nameServer })
-    this.#producer = new Producer({ nameServers: nameServer, group: `${name}-producers` })
+    this.#producer = new Producer({ nameServers: nameServer, producerGroup: `${name}-producers` })
   }
 
   /** Creates the data that is queried later. */

@@ -65,7 +65,7 @@ export class JobClient {
     this.#mq = await this.#withRetries(() => connect({ ...options, logger }))
     this.#reader = new QueueReader({ ...options, group: 'sim_jobs_reader' })
     await this.#withRetries(() => this.#reader.start())
-    await this.#withRetries(() => this.#mq.every('* * * * * *', TICKS, 'tick', { key: 'tick' }))
+    await this.#withRetries(() => this.#mq.every('* * * * * *', TICKS, 'tick', { name: 'tick' }))
     this.#senders = [this.#writeValues(this.#random.fork('values'))]
     // Deduplication keys hold the log, so these runs would never reach retention.
     if (plan.reservedMs === null) this.#senders.push(this.#sendJobs(this.#random.fork('jobs')))

@@ -62,7 +62,7 @@ export class KeyClients {
     })
     await admin.close()
     const once = { ...options, retryWithinMs: 1 }
-    const producer = new Producer({ ...once, group: 'sim_keys_producer', retries: 0 })
+    const producer = new Producer({ ...once, producerGroup: 'sim_keys_producer', sendRetries: 0 })
     const consumer = new PopReader({
       ...once,
       group: GROUP,

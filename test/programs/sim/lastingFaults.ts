@@ -194,7 +194,7 @@ export class LastingFaults {
     sendTimeoutMs: number
   ): Promise<{ send(name: string, bytes: number): Promise<unknown>; close(): Promise<unknown> }> {
     const { nameServerAddresses: nameServers, log, scheduler } = this.#group
-    const options = { nameServers, platform: this.#process.platform, group: 'sim_lasting' }
+    const options = { nameServers, platform: this.#process.platform, producerGroup: 'sim_lasting' }
     const retried = <T>(run: () => Promise<T>): Promise<T> =>
       withRetries(this.#process, RETRY_MS, run, error =>
         log.add('client', 'lasting', error.message)
@@ -208,6 +208,7 @@ export class LastingFaults {
     })
     const consumer = new PushConsumer({
       ...options,
+      group: 'sim_lasting',
       consumeFrom: 'first',
       listener: messages => {
         for (const { body } of messages) this.#delivered.add(body.toString().trimEnd())

@@ -65,8 +65,8 @@ export class PopClients {
     // No name is sent twice: a message may be stored without an acknowledgement.
     const producer = new Producer({
       ...options,
-      group: 'sim_pop_producer',
-      retries: 0,
+      producerGroup: 'sim_pop_producer',
+      sendRetries: 0,
       retryWithinMs: 1
     })
     const consumer = new PopReader({

@@ -70,7 +70,11 @@ export class Redundancy {
   async run(): Promise<void> {
     const group = this.#group
     const { plan, network, nameServerAddresses: nameServers } = group
-    const options = { nameServers, platform: this.#process.platform, group: 'sim_redundancy' }
+    const options = {
+      nameServers,
+      platform: this.#process.platform,
+      producerGroup: 'sim_redundancy'
+    }
     const admin = new Admin(options)
     const producer = new Producer({ ...options, compressFromBytes: Number.POSITIVE_INFINITY })
     const sending = this.#send(admin, producer)

@@ -61,7 +61,7 @@ export class Resends {
     this.#reader = new QueueReader({ ...options.client, group: RESEND_GROUP })
     this.#own = new TransactionProducer({
       ...options.client,
-      group: RESEND_GROUP,
+      producerGroup: RESEND_GROUP,
       listener: {
         executeLocal: () => 'commit',
         checkLocal: message => this.#verdicts.get(receivedCopy(message).content) ?? 'unknown'

@@ -91,7 +91,7 @@ t.test('a relocated delay ends in time after the clocks were set back', t =>
   onGroup(t, async (group, f) => {
     const { cluster, scheduler, nameServerAddresses: nameServers } = group
     const process = group.spawnClient(0)
-    const producer = new Producer({ nameServers, platform: process.platform, group: 'G' })
+    const producer = new Producer({ nameServers, platform: process.platform, producerGroup: 'G' })
     await producer.start()
     cluster.jump(8 * HOUR_MS)
     await scheduler.delay(2_000)

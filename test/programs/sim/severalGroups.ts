@@ -89,7 +89,7 @@ for (const [title, createsTopics] of [
       await withRetries(process, 100, () => home.createTopic(admin, 'Ordered', settings))
       for (const machine of home.brokers) home.kill(machine)
       await home.scheduler.delay(DOWN_MS)
-      const producer = new Producer({ ...options, group: 'G' })
+      const producer = new Producer({ ...options, producerGroup: 'G' })
       await producer.start()
       await producer.send({ topic: 'Ordered', body: 'x', shardingKey: 'k' }).catch(() => {})
       t.notOk(other.running.get(other.leader()!)!.store.tables.topics.has('Ordered'))

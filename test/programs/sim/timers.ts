@@ -59,8 +59,8 @@ export class TimedClient {
     // No name is sent twice, so pending and delivered messages can be distinguished.
     const producer = new Producer({
       ...options,
-      group: 'sim_timed_producer',
-      retries: 0,
+      producerGroup: 'sim_timed_producer',
+      sendRetries: 0,
       retryWithinMs: 1
     })
     const reader = new QueueReader({ ...options, group: 'sim_timed_reader' })

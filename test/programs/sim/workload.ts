@@ -112,7 +112,7 @@ export class Workload {
   async start(): Promise<void> {
     const { plan } = this.#cluster
     const admin = new Admin(this.#options)
-    const producer = new Producer({ ...this.#options, group: 'sim_producer' })
+    const producer = new Producer({ ...this.#options, producerGroup: 'sim_producer' })
     await this.#withRetries(() => producer.start())
     // A topic is created only in the groups that have registered.
     while (
@@ -143,7 +143,7 @@ export class Workload {
     )
     const transactions = new TransactionProducer({
       ...this.#options,
-      group: 'sim_transactions',
+      producerGroup: 'sim_transactions',
       listener: {
         executeLocal: ({ body }) =>
           this.#random.chance(0.5) ? this.#verdict(String(body)) : 'unknown',

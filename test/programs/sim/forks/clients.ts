@@ -193,8 +193,12 @@ export class Clients {
   /** Sends each body once. Some messages wait in the broker, and are due after a fork. */
   async #produce(random: SeededRandom): Promise<void> {
     const environment = this.#environment
-    const options = { retries: 0, retryWithinMs: 1, newTopicQueues: environment.plan.queues }
-    const producer = new Producer({ ...environment.clientOptions, ...options, group: 'producer' })
+    const options = { sendRetries: 0, retryWithinMs: 1, newTopicQueues: environment.plan.queues }
+    const producer = new Producer({
+      ...environment.clientOptions,
+      ...options,
+      producerGroup: 'producer'
+    })
     await withRetries(environment.clients, RETRY_MS, () => producer.start())
     for (let sequence = 0; ; sequence++) {
       await this.#producerGate.pass()

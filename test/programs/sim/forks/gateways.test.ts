@@ -44,7 +44,7 @@ async function loseTail(environment: Environment, hasSecondGroup: boolean): Prom
   await scheduler.delay(5_000)
   await environment.mqadmin('siteTakeOver', '-b', environment.addressOf(slave), '-y')
 
-  const producer = new Producer({ ...environment.clientOptions, group: 'producer' })
+  const producer = new Producer({ ...environment.clientOptions, producerGroup: 'producer' })
   await producer.start()
   await withRetries(environment.clients, 500, () => producer.send({ topic: 'T', body: 'new' }))
   // The checkpoints of the first gateway pass the message.

@@ -206,7 +206,7 @@ export class Applications {
     await consumer.start()
     const producer = new TransactionProducer({
       ...this.#options,
-      group: 'transactions',
+      producerGroup: 'transactions',
       listener: {
         executeLocal: ({ body }) => (String(body).includes('commit') ? 'commit' : 'unknown'),
         checkLocal: ({ body }) => (String(body).includes('rollback') ? 'rollback' : 'commit')
