@@ -65,7 +65,9 @@ export class BrowsingOrigin implements Origin {
     return pullAgain(this.#requester, message)
   }
 
-  /** Resolves to null if the group has no offset in the queue, unless `beginsAnyway` is set. */
+  /**
+   * Resolves to null if the group has no offset in the queue, unless `startsWithoutOffset` is set.
+   */
   async #part(queue: MessageQueue, startsWithoutOffset: boolean): Promise<OriginPart | null> {
     const progress = await this.#withRetries(() =>
       queryProgress(this.#requester, this.#group, queue)

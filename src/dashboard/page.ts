@@ -99,7 +99,7 @@ export function timeOf(text: string): number | null {
 /** Rows of a long table per page. */
 const ROWS = 50
 
-/** Fields that `partOf` and `isFound` read. */
+/** Fields that `paginate` and `matchesSearch` read. */
 export const PAGINATION_FIELDS = { q: 'text that names must contain', page: 'page number, from 1' }
 
 export interface TablePage<T> {

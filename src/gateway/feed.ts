@@ -164,8 +164,8 @@ export class Feed {
   }
 
   /**
-   * Releases all messages that no consumer holds. With `isOver`, acknowledges them instead, because
-   * they must not be delivered any more.
+   * Releases all messages that no consumer holds. With `acksOnClose`, acknowledges them instead,
+   * because they must not be delivered any more.
    */
   close(acksOnClose = false): void {
     this.#isClosed = true
@@ -221,7 +221,7 @@ export class Feed {
 
   /**
    * Requeues the messages of a consumer whose connection ended. It may have seen any of them, but
-   * only `inHand` counts as failed, because the others may have been waiting in its buffer.
+   * only `inProgress` counts as failed, because the others may have been waiting in its buffer.
    */
   interrupted(items: readonly Item[], inProgress: Item | undefined): void {
     for (const item of items) {

@@ -3,8 +3,8 @@
  * parts:
  *
  *   to                                 use
- *   start, listen, stop                Engine; its settings extend `gatewayForm`
- *   authorize a client                 Engine.check, an AccessPass for each connection
+ *   start, listen, stop                Engine; its settings extend `gatewaySettingsSchema`
+ *   authorize a client                 Engine.check, GrantedPermissions for each connection
  *   limit connections, apply quotas    Engine.admission, a ClientQuota for each account
  *   make a request for a client        Engine.backend.actingFor(user)
  *   wait for the send rates            ClientQuota.sends.admit

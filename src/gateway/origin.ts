@@ -2,7 +2,10 @@ import type { ReceivedMessage } from '../client/index.ts'
 
 /** A message on its way to a consumer. */
 export interface Item {
-  /** Its body may be compressed (see `plainBody`), and is only certain to be there in `take`. */
+  /**
+   * Its body may be compressed (see `plainBody`), and is only certain to be there in
+   * `Consumer.take`.
+   */
   message: ReceivedMessage
   readonly priority: number
   /** Bucket of the message group; null for none. */
@@ -57,7 +60,7 @@ export interface Demand {
 export interface OriginPart {
   /**
    * Resolves to new messages, or to none after a timeout. Resolves to null at the end of a finite
-   * part. For other parts, fewer than `READ_FULL` (see `PartReads`) means that no more were
+   * part. For other parts, fewer than `FULL_BATCH_SIZE` (see `PartReads`) means that no more were
    * available. Rejects if the part cannot be read now.
    */
   read(demand: Demand): Promise<readonly ReceivedMessage[] | null>

@@ -158,8 +158,8 @@ export class GatewayPops {
   }
 
   /**
-   * Sets a new group's start position in a queue (`beginOf`), because a pop would begin at the
-   * start of a young queue. Rejects with a ClientError if there is no leader for ten seconds.
+   * Sets a new group's start position in a queue (`startOffsetOf`), because a pop would begin at
+   * the start of a young queue. Rejects with a ClientError if there is no leader for ten seconds.
    */
   setStartOffset(member: Member, queue: MessageQueue, sinceMs: number | null): Promise<void> {
     const { group, followsFork } = member
@@ -246,7 +246,7 @@ export class GatewayPops {
     return popNotification(this.#backend.actingFor(user), optionsOf(group, target), target, WAIT_MS)
   }
 
-  /** Sends heartbeats to the brokers until `holdsNone` is called with the same `holder`. */
+  /** Sends heartbeats to the brokers until `removeHolder` is called with the same `holder`. */
   addHolder(holder: object): void {
     this.#holders.add(holder)
     this.#reporting ??= this.clock.every(REPORT_MS, () => this.#report())

@@ -26,7 +26,7 @@ export interface Origin {
   readonly host: Buffer
   /** Its user, whose quotas apply; empty without access control. */
   readonly account: string
-  /** See `Trail.next`. */
+  /** See `RecentTopics.next`. */
   after?: string
 }
 

@@ -3,7 +3,7 @@ import type { RelayedClient } from './introduction.ts'
 
 /**
  * Returns the proof for an INTRODUCTION. It is valid only for the broker at `address` and its
- * `number`, so it cannot be replayed.
+ * `nonce`, so it cannot be replayed.
  */
 export function membershipProof(
   key: string,

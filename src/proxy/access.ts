@@ -42,8 +42,8 @@ export class ProxyAccess {
 
   /**
    * Rejects with UNAUTHORIZED if the client is not authenticated, lacks the permission that
-   * `protocolRules` specifies for the call, or uses another user's client id. If the call has an
-   * `AccessPass`, the permission is recorded there.
+   * `protocolRules` specifies for the call, or uses another user's client id. If the call has
+   * `GrantedPermissions`, the permission is recorded there.
    */
   async check(
     name: string,

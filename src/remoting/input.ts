@@ -56,7 +56,7 @@ export class InputQueue {
     return this.#reader.pendingBytes + this.#chunksBytes
   }
 
-  /** Adds a chunk, which is read only until `keep` is called. */
+  /** Adds a chunk, which is read only until `copyRemainder` is called. */
   push(chunk: Buffer): void {
     if (this.#reader.hasRest || this.#chunks.length > 0) {
       this.#chunks.push(Buffer.from(chunk))

@@ -14,7 +14,7 @@ const STALE_KEY_CODES = ['ExpiredToken', 'InvalidToken', 'InvalidAccessKeyId']
 /** Statuses that do not come from the store itself, which may still work on the request. */
 const UNCERTAIN_STATUSES = [0, 502, 504]
 
-/** Sends a command. `via` must be passed to `send`. */
+/** Sends a command. `handlerOptions` must be passed to `send`. */
 type Send<T> = (client: S3Client, sdk: S3Sdk, handlerOptions: object) => Promise<T>
 
 export class S3Bucket implements Bucket {

@@ -1,5 +1,5 @@
 // tier: fast
-/** Keeps the retired words of docs/glossary.md out of identifiers and file names. */
+/** Keeps the retired words of docs/glossary.md out of names, and former names out of comments. */
 import { readdirSync, readFileSync } from 'node:fs'
 import t from 'tap'
 
@@ -17,6 +17,15 @@ const KEPT = {
   "RocketMQ's machine rooms":
     'byRoom clientsByRoom machineRoom machineRoomAllocation MachineRooms queuesByRoom roomOf rooms',
   'the idiom "in place"': 'repairInPlace'
+}
+
+/** Names of other software that comments cite without their class. */
+const FOREIGN = {
+  RocketMQ: `blockSeqRoundUp checkLogicQueueMappingItemOffset getMockBrokerName lockHeartbeat
+    makeSureLogicQueueMappingItemImmutable rocketMQProtocolEncode setMetricsExporterType smartMatch
+    topicRouteData2EndpointsForStaticTopic updateOrderTopicConfig`,
+  Kubernetes: 'allowVolumeExpansion fsGroup',
+  OpenTelemetry: 'createContextKey'
 }
 
 /** Matches comments, strings and regular expressions, which may use any word. */
@@ -45,6 +54,24 @@ t.test('no identifier of the product contains a retired word', async t => {
   })
   t.strictSame(found, [], 'docs/glossary.md has the standard terms')
   t.strictSame([...unused], [], 'every exception is still needed')
+})
+
+t.test('the code has each camel-case name that a comment quotes', async t => {
+  const known = new Set(Object.values(FOREIGN).flatMap(names => names.split(/\s+/)))
+  const quoted = new Map<string, string>()
+  for (const path of ['src', 'packages'].flatMap(filesIn)) {
+    const code = readFileSync(path, 'utf8').replace(TEXT, text => {
+      if (!/^\/[/*]/.test(text)) return text
+      for (const [, name] of text.matchAll(/`#?([a-z]+[A-Z]\w*)[`(]/g)) quoted.set(name!, path)
+      return ' '
+    })
+    for (const name of code.match(/\w+/g) ?? []) known.add(name)
+  }
+  t.ok(quoted.size > 100, 'the scan finds them')
+  t.strictSame(
+    [...quoted].filter(([name]) => !known.has(name)),
+    []
+  )
 })
 
 t.test('no file name contains a retired word', async t => {

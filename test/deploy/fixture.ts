@@ -19,7 +19,7 @@ const PROBE_TIMEOUT_MS = 2_000
 /**
  * Three machines with a member each, as network namespaces, and what leads clients to the leader,
  * with its file of deploy/ha. The clients are where the name server is. Runs inside the namespaces of
- * `inside.ts`.
+ * `namespaces.ts`.
  */
 export class Fixture {
   readonly nameServer = `${HARNESS_ADDRESS}:9876`

@@ -77,7 +77,7 @@ export interface Metric {
 }
 
 /**
- * Finds the calls of `Families` in the broker's source: a running broker omits the metrics of
+ * Finds the calls of `MetricFamilies` in the broker's source: a running broker omits the metrics of
  * features that are not in use. A file may wrap them in a function that adds a prefix or suffix.
  */
 export function declaredMetrics(): Metric[] {

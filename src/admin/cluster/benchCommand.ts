@@ -131,7 +131,7 @@ async function measureSends(
   }
 }
 
-/** Reads all queues concurrently, starting at `begins`. Latencies are measured per pull. */
+/** Reads all queues concurrently, starting at `startOffsets`. Latencies are measured per pull. */
 async function measureReads(
   context: CommandContext,
   queues: readonly MessageQueue[],

@@ -196,7 +196,7 @@ async function targetsOf(
 
 /**
  * Returns the topic's settings on all broker groups that host it. Rejects if it is not static. Only
- * leaders have the latest settings, so callers that change them must pass `atLeader`.
+ * leaders have the latest settings, so callers that change them must pass `callLeader`.
  */
 export async function configsOf(
   context: CommandContext,

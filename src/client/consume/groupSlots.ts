@@ -42,7 +42,7 @@ export class GroupSlots {
 
   /**
    * Resolves to up to `desired` slots; with `waits`, it long-polls for the first. Pass each of
-   * them to `keep` or `release`. Never rejects.
+   * them to `returnUnused` or `release`. Never rejects.
    */
   async acquire(desired: number, waits: boolean): Promise<number> {
     while (this.#spare === 0 && this.#pending !== null) {

@@ -93,7 +93,7 @@ export class RateLimit {
 
   /**
    * Resolves to the number of calls, up to `desired`, that the group's limit allows now. With
-   * `waits`, it long-polls for the first permit. Each permit must end in `keep` or `ended`.
+   * `waits`, it long-polls for the first permit. Each permit must end in `returnUnused` or `ended`.
    * Never rejects.
    */
   async permits(desired: number, waits: boolean): Promise<number> {

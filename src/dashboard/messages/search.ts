@@ -191,8 +191,8 @@ export async function searchBackwards<T>(
 export type TakeValue<T> = (message: ReceivedMessage, reader: BodyReader) => T
 
 /**
- * Like `searchBack`, but limited only by `reader`. Yields the messages in chunks as they are found,
- * or null if there is no such topic.
+ * Like `searchBackwards`, but limited only by `reader`. Yields the messages in chunks as they are
+ * found, or null if there is no such topic.
  */
 export async function* scanBackwards<T>(
   source: ClusterSource,

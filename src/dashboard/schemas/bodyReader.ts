@@ -11,7 +11,7 @@ import { BYTES_PER_STEP, type Decode, WorkBudget } from './decode.ts'
 
 /** Larger bodies are not decoded, bytes. */
 const BODY_MAX = 1024 * 1024
-/** Limit for a body, which also bounds its memory, in steps of `Work`: about 0.15 s. */
+/** Limit for a body, which also bounds its memory, in steps of `WorkBudget`: about 0.15 s. */
 const BODY_STEPS = 500_000
 /** Limit for all bodies of a request unless it sets its own, steps. */
 export const REQUEST_STEPS = 3_000_000

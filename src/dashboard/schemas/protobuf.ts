@@ -29,7 +29,7 @@ export const compile: Compile = (text, name) => {
   type.setup()
   return (body, budget) => {
     work = budget
-    // `within` may have stopped a setup, and left a decoder that counts nothing.
+    // `withCpuLimit` may have stopped a setup, and left a decoder that counts nothing.
     for (const each of unfinished) each.setup()
     const json: unknown = protojson.toJson(type, type.decode(exactReader(body)))
     return JSON.stringify(json, (key, value) => work.write(key, value))

@@ -11,7 +11,7 @@ import {
 } from '../../platform/process/supervision.ts'
 import { Ports } from './ports.ts'
 
-/** Restart backoff for a broker that does not stay up for `STEADY_MS`, ms. */
+/** Restart backoff for a broker that does not stay up for `STABLE_UPTIME_MS`, ms. */
 const BACKOFF_MS = [0, 1_000, 2_000, 4_000, 8_000, 16_000, 30_000]
 const STABLE_UPTIME_MS = 60_000
 /**

@@ -2,7 +2,7 @@ import { type Clock, endOfTick, partitionPoint, pause } from '../../platform/ind
 import { MESSAGE_BYTES, memoryOf, type PulledMessage } from './pulled.ts'
 
 /**
- * Number of readers reconnecting within `GATHER_MS` that counts as a burst, so that more are
+ * Number of readers reconnecting within `BURST_WINDOW_MS` that counts as a burst, so that more are
  * expected.
  */
 const BURST_READERS = 16

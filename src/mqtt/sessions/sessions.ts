@@ -62,7 +62,7 @@ export class Sessions implements SessionHost {
   readonly memory: SessionMemory
   readonly #host: SessionsHost
   readonly #sessions = new Map<string, MqttSession>()
-  /** Sessions that wait for queues, see `Parked`. */
+  /** Sessions that wait for queues, see `ParkedState`. */
   readonly #parked = new Set<MqttSession>()
   /** Serializes opening, ending and releasing a session, by client id. */
   readonly #mutex = new KeyedMutex()

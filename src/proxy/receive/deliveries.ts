@@ -77,8 +77,8 @@ export class Deliveries {
   }
 
   /**
-   * As `hide`, but the given receipt stays valid at brokers of LedgerMQ, so that any proxy can
-   * acknowledge with it. These brokers reject messages that are no longer in flight
+   * As `changeInvisibility`, but the given receipt stays valid at brokers of LedgerMQ, so that any
+   * proxy can acknowledge with it. These brokers reject messages that are no longer in flight
    * (INVALID_RECEIPT_HANDLE).
    */
   renew(

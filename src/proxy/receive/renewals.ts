@@ -141,8 +141,8 @@ export class Renewals {
   }
 
   /**
-   * Returns the current receipt and pauses its renewal until `settled`. Returns the given one if it
-   * is unknown.
+   * Returns the current receipt and pauses its renewal until `endPause`. Returns the given one if
+   * it is unknown.
    */
   async pauseRenewal(clientId: string, text: string): Promise<string> {
     const consumer = this.#consumers.get(clientId)
@@ -156,7 +156,7 @@ export class Renewals {
     return receiptText(lease.handle, receipt.commitLogOffset, null, receipt.liteTopic)
   }
 
-  /** Ends `settle`: `isDone` unless the client has to try again. */
+  /** Ends `pauseRenewal`: `isDone` unless the client has to try again. */
   endPause(clientId: string, text: string, isDone: boolean): void {
     const held = this.#consumers.get(clientId)?.held.get(text)
     if (held === undefined) return

@@ -66,7 +66,7 @@ export class RemotingProxy {
   readonly #check: AccessCheck
   readonly #hasAccessControl: boolean
 
-  /** `isGuarded`: the proxy has an account, or checks clients by its own settings. */
+  /** `hasAccessControl`: the proxy has an account, or checks clients by its own settings. */
   constructor(
     backend: Backend,
     settings: ProxySettings,

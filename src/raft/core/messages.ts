@@ -320,7 +320,7 @@ export interface HelloFacts {
   readonly brokerAddress: string
 }
 
-/** `refuse_code` of a HelloReply. */
+/** `refuseCode` of a HelloReply. */
 export const RejectCode = {
   none: 0,
   clusterId: 1,

@@ -296,7 +296,7 @@ export class RaftState {
    */
   leaderlessTicks = 0
   repairTicks = 0
-  /** Peers that do not have the entry of `decidingFault`. Cleared when that changes. */
+  /** Peers that do not have the entry of `repairIndex`. Cleared when that changes. */
   readonly repairNone = new Set<NodeId>()
   repairIndex = 0
   /** Applied entries are requested in turns, from this index on: some may never be repaired. */

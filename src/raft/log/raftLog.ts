@@ -98,9 +98,9 @@ export interface RaftLog {
   append(entries: readonly Entry[], writeSeq: number, isLeader?: boolean): void
   /**
    * Removes the entries from `fromIndex` on: from memory immediately, from disk in queue order
-   * (R-L5). With `forgets` some may have been acknowledged: the hard state first records that the
-   * node is recovering (R-D6), and their configurations are kept. `truncation` is passed if the
-   * index was already truncated. Throws for committed or released entries.
+   * (R-L5). With `dropsUnverified` some may have been acknowledged: the hard state first records
+   * that the node is recovering (R-D6), and their configurations are kept. `truncation` is passed
+   * if the index was already truncated. Throws for committed or released entries.
    */
   truncate(
     fromIndex: number,

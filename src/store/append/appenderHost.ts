@@ -24,7 +24,6 @@ export interface AppenderHost {
   /** Signals that proposals are waiting; see `RaftNode.wake`. */
   wake(enough: boolean): void
   leaderId(): string | null
-  /** See `Store.guardWrites`. */
   readonly gate: WriteGate
   /**
    * Returns the reason to reject writes other than leadership and limits, or null. For

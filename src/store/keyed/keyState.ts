@@ -32,7 +32,7 @@ export interface KeyOut {
   worker: string
   /** The client's id for the pop, until the client shows that it received the response. */
   attempt?: string | undefined
-  /** As in `PopTake`. */
+  /** As in `PoppedBatch`. */
   gateway?: number | undefined
   /**
    * The key was rewound: these messages only block it until their delivery ends. Resent ones are

@@ -61,10 +61,11 @@ export class PopCheckpoint implements PopCheckpointRef {
   /** Log positions of copies, by offset; null if there are none. */
   #copies: Map<number, number> | null
   /**
-   * Attempt of the pop, as in `PopTake`. It is not persisted, so it is undefined after a restart.
+   * Attempt of the pop, as in `PoppedBatch`. It is not persisted, so it is undefined after a
+   * restart.
    */
   attempt: number | undefined
-  /** The gateway that popped the messages, as in `PopTake`. Also undefined after a restart. */
+  /** The gateway that popped the messages, as in `PoppedBatch`. Also undefined after a restart. */
   gateway: number | undefined
   /** Set by the leader, and not replicated. */
   holder: LeaseHolder | undefined

@@ -17,7 +17,7 @@ export const POP_ORDER_RECORD = 'S'
 export interface OrderedPopBatch extends PopQueueRef {
   /** Wall-clock time, ms. */
   readonly popTime: number
-  /** As in `PopTake`. */
+  /** As in `PoppedBatch`. */
   readonly invisibleMs: number
   /**
    * The group's offset as the leader knew it, -1 if it had none. The offset becomes `startOffset`
@@ -37,7 +37,7 @@ export interface PopOrderAck extends PopQueueRef {
   readonly offsets: readonly number[]
 }
 
-/** The `PopOrderTake` of each light message queue of one pop. */
+/** The `OrderedPopBatch` of each light message queue of one pop. */
 export interface LightPopBatches
   extends Pick<OrderedPopBatch, 'group' | 'popTime' | 'invisibleMs' | 'attemptId'> {
   /** Each has `count` consecutive messages. */

@@ -55,18 +55,18 @@ export interface ReturnedJob {
 
 /**
  * Moves one message to a checkpoint of its own, which starts at `offset`. If the pop time stays the
- * same, `PopView.holding` still finds the message by its earlier receipt handle.
+ * same, `PopView.findByHandle` still finds the message by its earlier receipt handle.
  */
 export interface PopChange extends PopCheckpointRef, ReturnedJob {
   readonly offset: number
   readonly newPopTime: number
-  /** As in `PopTake`. */
+  /** As in `PoppedBatch`. */
   readonly newInvisibleMs: number
   /** The message's count of failed deliveries when it is redelivered; 1 if missing. */
   readonly failures?: number | undefined
-  /** Gateway that keeps the message, as in `PopTake`. */
+  /** Gateway that keeps the message, as in `PoppedBatch`. */
   readonly gateway?: number | undefined
-  /** Attempt of the pop that leases a returned job, as in `PopTake`. */
+  /** Attempt of the pop that leases a returned job, as in `PoppedBatch`. */
   readonly attempt?: number | undefined
 }
 

@@ -37,7 +37,7 @@ export class QueueTable {
   }
 
   /**
-   * Returns the topics that have queues, even without settings. DELETE_UNUSED_TOPIC and
+   * Returns the topics that have queues, even without settings. CLEAN_UNUSED_TOPIC and
    * cleanExpiredCQ need these.
    */
   topics(): string[] {

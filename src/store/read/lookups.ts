@@ -342,7 +342,7 @@ export class Lookups {
   /**
    * Returns the store time of the message at this queue offset, or -1 if there is none. Statistics
    * must not fail when the bucket does, so a time in tiered storage is estimated if it cannot be
-   * read, or if `isRough` is set.
+   * read, or if `isEstimate` is set.
    */
   async storeTimeAt(
     topic: string,

@@ -63,7 +63,7 @@ export class TieredRetention {
   }
 
   /**
-   * Expires the oldest segments in tiered storage. `byDate` means that the wall clock can be
+   * Expires the oldest segments in tiered storage. `byWallClock` means that the wall clock can be
    * trusted. Returns whether there were any.
    */
   async expire(byWallClock: boolean): Promise<boolean> {

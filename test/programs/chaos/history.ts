@@ -2,7 +2,7 @@
  * The clients' view of one topic while the cluster was disturbed, and the rules that it must obey.
  */
 
-/** An acknowledged send. `lane` is a sequential sender to `queueId`. */
+/** An acknowledged send. `sender` is a sequential sender to `queueId`. */
 export interface Acknowledged {
   sender: number
   sequence: number

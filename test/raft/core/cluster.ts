@@ -62,7 +62,7 @@ export class Cluster implements Environment {
     this.#seed = seed
   }
 
-  /** With `founded`, the group is already bootstrapped, but no entry has been written. */
+  /** With `bootstrapped`, the group is already bootstrapped, but no entry has been written. */
   /** `spares`: further nodes that are no members and list the founders and themselves. */
   addNodes(
     count: number,

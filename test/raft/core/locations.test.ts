@@ -2,7 +2,7 @@
 import t from 'tap'
 import { EntryLocations } from '../../../src/raft/core/locations.ts'
 
-/** Known from entry 4 on, which ends at 100; `limits` are those of the recent ones. */
+/** Known from entry 4 on, which ends at 100; `bytes` and `entries` limit the recent ones. */
 function positions(bytes: number, entries: number): EntryLocations {
   const made = new EntryLocations({ index: 4, position: 60, sizeBytes: 40, headerCrc: 44 })
   made.limitRecent(bytes, entries)

@@ -11,7 +11,7 @@ const TICKS_MAX = 100_000
 
 const turn = (): Promise<void> => new Promise(resolve => setImmediate(resolve))
 
-/** `turnsBetween` = how long the next entry takes to make. */
+/** `ticksBetween` = how long the next entry takes to make. */
 async function* entries(ticksBetween: number): AsyncGenerator<DatedProposal> {
   for (let i = 0; i < ENTRIES; i++) {
     for (let j = 0; j < ticksBetween; j++) await turn()

@@ -18,7 +18,7 @@ import { invalidParameter, success, systemError } from './rejections.ts'
 
 /**
  * Handlers for an operator's requests about the Raft group (docs/operating/raft.md). Codes and
- * fields are in protocol/raftCodes.ts.
+ * fields are in src/protocol/requests/declarations.
  */
 
 const ID = /^[a-zA-Z0-9_]{1,32}$/

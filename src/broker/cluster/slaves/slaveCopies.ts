@@ -97,7 +97,9 @@ export class SlaveAckWaiter<T extends ReplicatedSend> {
     return true
   }
 
-  /** Returns the last entry that enough slaves have. `matches` is sorted, the greatest first. */
+  /**
+   * Returns the last entry that enough slaves have. `matchIndexes` is sorted, the greatest first.
+   */
   #replicatedIndex(matchIndexes: readonly number[]): number {
     return matchIndexes[Math.max(1, this.#broker.config.values.inSyncReplicas - 1) - 1] ?? 0
   }

@@ -32,7 +32,7 @@ interface Heartbeat {
 export class Gateways {
   readonly #broker: Needs
   readonly #release: (gateway: number) => void
-  /** The last heartbeat of each gateway, identified as in `PopTake`. */
+  /** The last heartbeat of each gateway, identified as in `PoppedBatch`. */
   readonly #heartbeats = new Map<number, Heartbeat>()
   #lastCheckMs = 0
   /** Monotonic time since which this leader has listened for heartbeats, in ms. */

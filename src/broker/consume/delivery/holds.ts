@@ -85,7 +85,7 @@ export class PopHolds {
 
   /**
    * Holds a pop. Returns `over` if it may not wait (any longer), and `full` if a limit is reached.
-   * `freeMs` is the log time at which a queue that is blocked for it becomes free.
+   * `unblockAtMs` is the log time at which a queue that is blocked for it becomes free.
    */
   hold(pop: PopRequest, unblockAtMs: number): 'held' | 'over' | 'full' {
     const { config, platform } = this.#broker

@@ -168,7 +168,7 @@ export class PopRequest implements RequestHead {
   }
 }
 
-/** Returns the gateway that a request names, as in `PopTake`; undefined if it names none. */
+/** Returns the gateway that a request names, as in `PoppedBatch`; undefined if it names none. */
 export function gatewayOf(name: string | undefined): number | undefined {
   return name === undefined ? undefined : crc32(name)
 }

@@ -14,8 +14,8 @@ import type { HandlerResult } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 
 /**
- * Property of a message that another group has forwarded (`storedElsewhere`): that group, and the
- * position in its log at which the message was pending.
+ * Property of a message that another group has forwarded (`forwardIfQueueMoved`): that group, and
+ * the position in its log at which the message was pending.
  */
 export const FORWARDED_FROM = 'LMQ_SENT_ON'
 /** Producer group of messages that another group forwards. */

@@ -33,9 +33,10 @@ const STORED: readonly number[] = [
  * again, which the other group detects (lateArrivals.ts). So it follows the queue from one group to
  * the next: any of them may have stored it before the queue moved on or came back.
  *
- * `waitedAt` is the log position at which the message was pending. Resolves to null if the message
- * was sent, otherwise to the message to store here: for the same queue, or for another one if the
- * next group does not respond, since it blocks later messages. Rejects if there is no other queue.
+ * `pendingPosition` is the log position at which the message was pending. Resolves to null if the
+ * message was sent, otherwise to the message to store here: for the same queue, or for another one
+ * if the next group does not respond, since it blocks later messages. Rejects if there is no other
+ * queue.
  */
 export async function forwardIfQueueMoved(
   message: MessageInput,

@@ -30,8 +30,8 @@ export function typeOf(properties: PropertyScan): MessageType {
 /**
  * Returns why the topic's attribute `message.type` forbids the scanned message
  * (enableTopicMessageTypeCheck), or null. A topic without the attribute accepts all types. In
- * RocketMQ only proxies check it. `hasMeaning` is whether the client set the priority deliberately,
- * unlike JMS, where every message has one.
+ * RocketMQ only proxies check it. `isPriorityExplicit` is whether the client set the priority
+ * deliberately, unlike JMS, where every message has one.
  */
 export function typeProblem(
   properties: PropertyScan,

@@ -221,7 +221,7 @@ export interface GatewayMessage {
 /** Bytes of a message without its variable parts. */
 const MESSAGE_BYTES = 2 + 4 + 8 + 1 + 2 + 4
 
-/** Returns the number of bytes that `putGatewayMessage` writes. */
+/** Returns the number of bytes that `encodeGatewayStore` writes for a message. */
 function gatewayMessageBytes(message: GatewayMessage, topicBytes: number): number {
   const { bornHost, properties, body } = message
   return MESSAGE_BYTES + topicBytes + bornHost.length + properties.length + body.length

@@ -28,8 +28,8 @@ export class WatermarkSaver {
   }
 
   /**
-   * Lowers the saved watermark before entries from `fromIndex` on are truncated. With `forgets` one
-   * of them may have been acknowledged, so the node enters recovery (R-D6).
+   * Lowers the saved watermark before entries from `fromIndex` on are truncated. With
+   * `dropsUnverified` one of them may have been acknowledged, so the node enters recovery (R-D6).
    */
   async beforeTruncate(fromIndex: number, dropsUnverified: boolean): Promise<void> {
     // The timer may fire before the truncation is complete.

@@ -61,7 +61,7 @@ export class ScannedUnits {
     this.#rewriteCount += 1
   }
 
-  /** Keeps a unit until `writeLate`. */
+  /** Keeps a unit until `writeDeferred`. */
   deferRewrite(index: number, unit: Unit): void {
     this.#deferred.push({ index, unit })
   }

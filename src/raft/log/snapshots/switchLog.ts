@@ -15,7 +15,7 @@ import type { Manifest } from './manifest.ts'
  *    copy/ complete and synced → hard state: `install`, log start, commit, watermark
  *        (switchToCopy, with the log closed)
  *      → derived state loaded from copy/state (by the state machine, before openLog)
- *      → copy/data and copy/index replace data and index (putInPlace, by openLog)
+ *      → copy/data and copy/index replace data and index (installCopy, by openLog)
  *      → hard state without `install` → copy/ removed (openLog)
  */
 
