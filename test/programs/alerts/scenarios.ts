@@ -236,12 +236,17 @@ export const scenes: Record<string, (fixture: Fixture) => Promise<void>> = {
     const position = await logOffset('Max')
     await write(cluster, 20)
     await until('the upload', async () => (await logOffset('Min')) > position)
-    await fire([condition('tieredUploadLag', leader)], async () => {
+    const read = () => admin.messages.pull(queue, queueOffset)
+    const outage = async (): Promise<void> => {
       await objects.kill()
       await write(cluster, 100)
-    })
-    const read = () => admin.messages.pull(queue, queueOffset)
-    await fire([condition('objectStoreUnavailable', leader)], () => {}, read)
+    }
+    // Together, because the leader's own reads of the bucket can fail before the consumer's.
+    const alerts = [
+      condition('tieredUploadLag', leader),
+      condition('objectStoreUnavailable', leader)
+    ]
+    await fire(alerts, outage, read)
     await fire([condition('tieredIndexing', follower)], () => cluster.run(follower))
     await cluster.whole()
     const shrink = () => resize(cluster, IDS, tightMib(cluster, leader))
