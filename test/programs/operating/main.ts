@@ -148,6 +148,20 @@ t.test('a second site: a drill, then a loss, the failback and its quarantine', R
   for (const machine of members) await machine.run(`rm -rf ${STORE}/ahead-*`)
 })
 
+t.test('a message that is damaged on all members is written off', RECIPE, async t => {
+  for (const machine of members) await machine.kill('broker')
+  for (const machine of members)
+    await machine.run(`LC_ALL=C sed -i 's/"third"/"thirt"/' ${STORE}/raft/data/0*`)
+  await Promise.all(members.map(machine => machine.start('broker')))
+  await cluster.send('fourth')
+  // The read finds the damage.
+  await workstation.attempt('timeout 20 mqadmin printMsg -t Orders')
+  await cluster.reports(/no member has repaired them/)
+  const writeOff = raft.block('raftWriteOff -b', { '192.0.2.1:30911': `${m0.address}:10911` })
+  t.match(await run(writeOff), /wrote off entries.*Orders: 1 message/s)
+  t.strictSame(await cluster.bodies(), ['first', 'fourth', 'second', 'unreplicated'])
+})
+
 /** Starts n0, which is a group of one, and adds the others with empty stores. */
 async function regrow(): Promise<void> {
   await m0.start('broker')
