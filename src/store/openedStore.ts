@@ -17,6 +17,7 @@ import { FeatureLevel } from './featureLevel.ts'
 import { Machine } from './machine.ts'
 import { PageIndex } from './pages/pageIndex.ts'
 import { PageReader } from './pages/pageReader.ts'
+import { QueueSizes } from './queues/queueSizes.ts'
 import { CompactedLookups } from './read/compactedLookups.ts'
 import { REPAIR_TIMEOUT_MS } from './read/pull.ts'
 import { ReadableQueues } from './read/readableQueues.ts'
@@ -83,6 +84,7 @@ export class OpenedStore implements StateMachine {
   readonly offsets: OffsetCommits
   readonly reader: Reader
   readonly lookups: CompactedLookups
+  readonly sizes: QueueSizes
   readonly retention: Retention
   readonly losses: Losses
   readonly writeOffs: WriteOffs
@@ -187,6 +189,7 @@ export class OpenedStore implements StateMachine {
       repairTimeoutMs: () => (this.writeOffs.unrepairedIndex === null ? REPAIR_TIMEOUT_MS : 0)
     })
     this.lookups = lookups
+    this.sizes = new QueueSizes({ ...shared, lookups })
     this.reader = new Reader(
       {
         clock,
@@ -286,7 +289,7 @@ export class OpenedStore implements StateMachine {
     this.#node = node
     const { platform, files, index, tables } = this.#parts
     const { log, caches } = platform.memory.shares
-    const owners = [this.#pages, this.lookups, files, index, tables.compacted.names]
+    const owners = [this.#pages, this.lookups, this.sizes, files, index, tables.compacted.names]
     // The log counts the pending bytes that it has taken.
     const takenBytes = (): number => node.log.endPosition - this.#machine.appliedPosition
     this.#untrack = [
@@ -457,6 +460,7 @@ export class OpenedStore implements StateMachine {
     await this.#repair.stop()
     await this.#trimmer.stop()
     await this.#pages.stopBackfill()
+    await this.sizes.stop()
     await this.node.stop(options)
     this.appender.close()
     try {

@@ -19,6 +19,7 @@ import type { MessageInput } from './messageInput.ts'
 import type { OpenedStore, StoreRuntime, TieredRuntime } from './openedStore.ts'
 import type { StoreSettings } from './options.ts'
 import type { Meter, Payer } from './payer.ts'
+import type { QueueSizes } from './queues/queueSizes.ts'
 import type { CompactedLookups } from './read/compactedLookups.ts'
 import type { QueuePositions } from './read/queuePositions.ts'
 import type { ReadableQueues } from './read/readableQueues.ts'
@@ -299,6 +300,10 @@ export class WritableStore {
   /** Finds single messages and positions, by offset, time or key. */
   get lookups(): CompactedLookups {
     return this.#current.lookups
+  }
+
+  get sizes(): Pick<QueueSizes, 'measure' | 'of'> {
+    return this.#current.sizes
   }
 
   get queues(): Omit<QueuePositions, 'find'> & Pick<ReadableQueues, 'queueIds' | 'topics'> {

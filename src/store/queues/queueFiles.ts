@@ -174,13 +174,18 @@ export class QueueFiles {
    * Reads the block of the unit. Returns false if it was trimmed or its queue removed. Rejects with
    * QueueDamagedError.
    */
-  async loadSpan(queue: ConsumeQueue, unit: number, into: UnitSpan): Promise<boolean> {
+  async loadSpan(
+    queue: ConsumeQueue,
+    unit: number,
+    into: UnitSpan,
+    isCached = true
+  ): Promise<boolean> {
     if (unit >= queue.flushedOffset) return false
     const first = this.#geometry.blockFirst(unit)
     const whole = await this.readBlock(queue, first)
     if (queue.removed || unit < queue.minOffset) return false
     if (whole === null) throw this.damaged(queue, unit, 'are damaged or missing')
-    this.#blocks.set(blockKey(queue, first), whole)
+    if (isCached) this.#blocks.set(blockKey(queue, first), whole)
     return fillSpan(whole, first, unit, into)
   }
 

@@ -342,7 +342,8 @@ export class Lookups {
   /**
    * Returns the store time of the message at this queue offset, or -1 if there is none. Statistics
    * must not fail when the bucket does, so a time in tiered storage is estimated if it cannot be
-   * read, or if `isEstimate` is set.
+   * read, or if `isEstimate` is set. That also accepts the page index's time, up to 66 s early,
+   * instead of reading the disk.
    */
   async storeTimeAt(
     topic: string,
@@ -355,11 +356,11 @@ export class Lookups {
     if (isUnbuilt(queue, offset)) return estimateStoreTime(tables.tiered, 0)
     const unit = queue === undefined ? null : await this.unitOf(queue, offset)
     if (unit === null) return -1
-    const position = unit.physicalOffset
-    if (!whole.isRemote(position)) return await this.#storeTimeOf(position).catch(ifDamaged(-1))
-    const estimatedMs = estimateStoreTime(tables.tiered, position)
+    const at = unit.physicalOffset
+    if (!whole.isRemote(at)) return await this.#storeTimeOf(at, isEstimate).catch(ifDamaged(-1))
+    const estimatedMs = estimateStoreTime(tables.tiered, at)
     if (isEstimate || whole.isFailing) return estimatedMs
-    return await this.#storeTimeOf(position).catch(() => estimatedMs)
+    return await this.#storeTimeOf(at).catch(() => estimatedMs)
   }
 
   /** Returns the store time of the queue's first message; -1 for an empty queue. */
@@ -375,18 +376,18 @@ export class Lookups {
     return (await this.#storeTimeOf(position)) < timeMs
   }
 
-  async #storeTimeOf(position: number): Promise<number> {
+  async #storeTimeOf(position: number, isEstimate = false): Promise<number> {
     const { whole, pages, tables } = this.#host
     const lost = writtenOffAt(tables, position)
     if (lost !== undefined) return lost.storeMs
     const times = (await pages.load(position))?.timesAt(position)
-    if (times && times[0] === times[1]) return times[0]
+    const isRough = isEstimate && position < this.#host.log().cachedPosition
+    if (times && (isRough || times[0] === times[1])) return times[0]
     const read = (): Promise<Buffer> => this.#singles.readHead(position, STORE_TIME_PREFIX_BYTES)
     const local = async (): Promise<Buffer> => {
       const head = this.#peek(position, STORE_TIME_PREFIX_BYTES)
-      return head
-        ? Buffer.from(head)
-        : await this.#host.log().awaitingRepair(read, REPAIR_TIMEOUT_MS)
+      if (head) return Buffer.from(head)
+      return await this.#host.log().awaitingRepair(read, REPAIR_TIMEOUT_MS)
     }
     const remote = (): Promise<Buffer> => whole.lookUp(position, STORE_TIME_PREFIX_BYTES)
     return getStoreTimestamp(await whole.fromEitherTier(position, local, remote), 0)
