@@ -11,7 +11,7 @@ import {
   scheduledStep,
   TopicsStep
 } from './admin/drain/index.ts'
-import { brokerMetrics } from './admin/metrics/index.ts'
+import { brokerMetrics, OverviewService } from './admin/metrics/index.ts'
 import { keptDeadLetters, pinnedLastValues, RelocationService } from './admin/relocation/index.ts'
 import { adminHandlers, adminMetadata } from './admin/requests/index.ts'
 import { removeTopic } from './admin/requests/topics.ts'
@@ -185,6 +185,7 @@ export function createFeatures(
     drains,
     new ConditionLog(broker),
     brokerMetrics(broker),
+    new OverviewService(broker),
     // Must be last: it registers this broker as leader, after which clients connect.
     initialState(broker, member)
   ]

@@ -31,6 +31,7 @@ export const CODES: Readonly<Record<string, number>> = {
   FIND_MESSAGES: RequestCode.FIND_MESSAGES,
   TRACK_MESSAGE: RequestCode.TRACK_MESSAGE,
   GET_OPEN_MESSAGES: RequestCode.GET_OPEN_MESSAGES,
+  GET_OVERVIEW: RequestCode.GET_OVERVIEW,
   GET_QUOTAS: RequestCode.GET_QUOTAS,
   GET_KEY_PROGRESS: RequestCode.GET_KEY_PROGRESS,
   TAKE_PERMITS: RequestCode.TAKE_PERMITS,

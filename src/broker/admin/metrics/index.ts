@@ -12,6 +12,8 @@ import { requestMetrics } from './requests.ts'
 import { stateMetrics } from './state.ts'
 import { tieredMetrics } from './tieredStorage.ts'
 
+export { OverviewService } from './overview.ts'
+
 /**
  * Exports the metrics that RocketMQ 5.3 exports with `metricsExporterType`, under their Prometheus
  * names; docs/reference/compatibility.md lists the missing ones. LedgerMQ's own metrics begin with

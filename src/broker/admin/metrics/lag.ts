@@ -37,11 +37,8 @@ async function collect(broker: ConsumeContext): Promise<LabelledLag[]> {
   await broker.store.offsets.awaitApplied()
   const yielder = new Yielder(broker.platform.clock)
   const lags: LabelledLag[] = []
-  for (const key of consumed(broker)) {
-    const [topic, group] = key.split('@') as [string, string]
-    if (broker.topics.find(topic) === undefined) continue
+  for (const [topic, group] of subscriptionsWithLag(broker)) {
     const isRetry = topic === retryTopic(group)
-    if (topic.startsWith(RETRY_PREFIX) && !isRetry) continue
     const lagOn = async (sources: readonly string[], is_retry: boolean): Promise<void> => {
       const labels = { ...groupLabels(topic, group), is_retry: String(is_retry) }
       const lag = { labels, ...noLag() }
@@ -56,11 +53,20 @@ async function collect(broker: ConsumeContext): Promise<LabelledLag[]> {
   return lags.sort((a, b) => b.messages - a.messages)
 }
 
+/** Yields each topic with each group that can have a lag in it, without POP retry topics. */
+export function* subscriptionsWithLag(broker: ConsumeContext): Iterable<[string, string]> {
+  for (const key of consumed(broker)) {
+    const [topic, group] = key.split('@') as [string, string]
+    if (broker.topics.find(topic) === undefined) continue
+    if (!topic.startsWith(RETRY_PREFIX) || topic === retryTopic(group)) yield [topic, group]
+  }
+}
+
 /**
  * Returns `topic@group` for the subscriptions of connected groups. For other groups it uses the
  * topics recorded in the log, which outlive the last consumer and the leader.
  */
-function consumed({ consumers, groups, store }: ConsumeContext): Set<string> {
+function consumed({ consumers, groups, modes, store }: ConsumeContext): Set<string> {
   const keys = new Set<string>()
   for (const { name, subscriptions } of consumers.groups())
     for (const topic of subscriptions.keys()) keys.add(`${topic}@${name}`)
@@ -71,6 +77,9 @@ function consumed({ consumers, groups, store }: ConsumeContext): Set<string> {
     if (isConnected || groups.find(group) === undefined || topic.startsWith(DLQ_PREFIX)) continue
     keys.add(key)
   }
+  for (const group of store.tables.groups.keys())
+    for (const { subQueues } of modes.all)
+      for (const topic of subQueues?.topicsOf(group) ?? []) keys.add(`${topic}@${group}`)
   return keys
 }
 

@@ -26,7 +26,8 @@ export interface GroupProgress extends Capabilities {
    * only.
    */
   reset(reset: Reset): Promise<RemotingCommand | null>
-  lag(topic: string, group: string, yielder: Yielder): Promise<Lag>
+  /** If `isDetailed` is false, only `messages` is needed, which spares the lookups of times. */
+  lag(topic: string, group: string, yielder: Yielder, isDetailed?: boolean): Promise<Lag>
   /** Counts the messages that are in a handler, as far as the broker knows. */
   running(topic: string, group: string, lag: Lag, yielder: Yielder): Promise<number>
   /**

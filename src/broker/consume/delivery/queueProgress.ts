@@ -35,7 +35,7 @@ export abstract class QueueProgress implements GroupProgress {
     return storeOffsets(reset, this.broker)
   }
 
-  async lag(topic: string, group: string, yielder: Yielder): Promise<Lag> {
+  async lag(topic: string, group: string, yielder: Yielder, isDetailed = true): Promise<Lag> {
     const { store, stats, topics } = this.broker
     const { tables, queues, lookups } = store
     const lag = noLag()
@@ -44,20 +44,21 @@ export abstract class QueueProgress implements GroupProgress {
     const readsAll = topic.startsWith(RETRY_PREFIX) || isPreSubscribed(store, group, topic)
     // As in 5.3, a group that has consumed nothing yet has no lag: it may start at the end.
     if (!readsAll && !tables.offsets.has(`${topic}@${group}`)) return lag
+    await yielder.step(settings.readQueueNums)
     for (let queueId = 0; queueId < settings.readQueueNums; queueId++) {
-      await yielder.step()
       const first = Math.max(0, queues.minOffset(topic, queueId))
       const end = queues.maxOffset(topic, queueId)
       const stored = tables.consumerOffset(group, topic, queueId)
       if (stored < 0 && !readsAll && !queues.isUntrimmed(topic, queueId)) continue
       // Deleted messages have no store time and do not count as lag.
       const consumed = Math.min(end, Math.max(first, stored))
-      const delivered = stats.pulledOffset(group, topic, queueId, { consumed, end })
       // A pop moves the offset before its messages are acknowledged.
       const queue = { group, topic, queueId }
       const popped = tables.pops.inFlight(queue)
-      const oldest = Math.min(consumed, Math.max(first, tables.pops.oldestOffset(queue)))
       lag.messages += queues.count(topic, queueId, consumed, end) + popped
+      if (!isDetailed) continue
+      const delivered = stats.pulledOffset(group, topic, queueId, { consumed, end })
+      const oldest = Math.min(consumed, Math.max(first, tables.pops.oldestOffset(queue)))
       lag.inFlight += queues.count(topic, queueId, consumed, delivered) + popped
       const storedMs = async (offset: number): Promise<number> => {
         const timeMs = offset < end ? await lookups.storeTimeAt(topic, queueId, offset, true) : -1

@@ -238,7 +238,7 @@ async function storeTimeFrom(
 ): Promise<number> {
   let oldestMs = 0
   for (const [queueId, offset] of await offsetsAt(topicLog(store, topic), position, consumed)) {
-    const timeMs = await store.lookups.storeTimeAt(topic, queueId, offset)
+    const timeMs = await store.lookups.storeTimeAt(topic, queueId, offset, true)
     if (timeMs > 0 && (oldestMs === 0 || timeMs < oldestMs)) oldestMs = timeMs
   }
   return oldestMs

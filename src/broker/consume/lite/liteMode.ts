@@ -264,8 +264,8 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
     return liteUnfinished(topic, group, yielder, this.broker)
   }
 
-  override lag(topic: string, group: string, yielder: Yielder): Promise<Lag> {
-    return liteLag(topic, group, yielder, this.broker)
+  override lag(topic: string, group: string, yielder: Yielder, isDetailed = true): Promise<Lag> {
+    return liteLag(topic, group, yielder, this.broker, isDetailed)
   }
 
   override async running(_topic: string, _group: string, lag: Lag): Promise<number> {

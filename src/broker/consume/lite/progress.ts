@@ -30,7 +30,8 @@ export async function liteLag(
   parent: string,
   group: string,
   yielder: Yielder,
-  broker: Needs
+  broker: Needs,
+  isDetailed = true
 ): Promise<Lag> {
   const { store } = broker
   const lag = noLag()
@@ -45,7 +46,7 @@ export async function liteLag(
     lag.messages += open
     lag.inFlight += inFlight
     lag.batches = (lag.batches ?? 0) + Math.min(1, inFlight)
-    if (ages++ >= AGES_MAX) return
+    if (!isDetailed || ages++ >= AGES_MAX) return
     return addAges(lag, topic, first, inFlight, broker)
   }
   await eachQueue(parent, group, yielder, broker, queue => {

@@ -89,6 +89,11 @@ export const offsetRequests = {
     responseBody: bodies.ConsumeStatsList,
     permission: clusterGet
   }),
+  /** Returns the size and retention of all topics, and the lag of all groups with its age. */
+  GET_OVERVIEW: define(710_200, ['member', 'reads', 'errorCode'], {
+    // Declaring its body, `Overview`, would add that to the client's bundle.
+    permission: clusterGet
+  }),
   QUERY_CONSUME_TIME_SPAN: define(303, ['member', 'reads', 'errorCode'], {
     fields: ofGroup,
     responseBody: bodies.QueryConsumeTimeSpanBody,

@@ -1,0 +1,173 @@
+import { getOrInsert, PeriodicTask, withUptimeTimeout } from '../../../platform/index.ts'
+import {
+  type Backlog,
+  DLQ_PREFIX,
+  Overview,
+  popRetryTopics,
+  responseTo,
+  type TopicOverview,
+  timeToLiveMs
+} from '../../../protocol/index.ts'
+import type { Feature } from '../../core/feature.ts'
+import type { Handlers } from '../../core/handler.ts'
+import { Yielder } from '../../core/largeResponses.ts'
+import { StatName } from '../../core/stats/index.ts'
+import type { AdminContext } from '../context.ts'
+import { subscriptionsWithLag } from './lag.ts'
+
+/** Time after which a response omits sizes and ages. They are measured for the next one, ms. */
+const WAIT_MS = 200
+/** Time for which an age stands in for that of a group which has moved since, ms. */
+const AGE_VALID_MS = 30_000
+/** Memory of an entry of `#lagging`. */
+const LAGGING_BYTES = 400
+const HOUR_MS = 3_600_000
+
+/** A group's lag in a topic. */
+interface Lagging {
+  readonly topic: string
+  readonly group: string
+  lag: number
+  /** The topic's messages that are not in the lag. The oldest one changes only with this number. */
+  passed: number
+  oldest?: { readonly passed: number; readonly sinceMs: number; readonly measuredMs: number }
+}
+
+/** GET_OVERVIEW. Counts come from memory; sizes and ages from the indexes, in the background. */
+export class OverviewService implements Feature<AdminContext> {
+  readonly #broker: AdminContext
+  readonly #ages: PeriodicTask
+  /** By `topic@group`, as of the last request. */
+  #lagging = new Map<string, Lagging>()
+  readonly #bytes = (): number => this.#lagging.size * LAGGING_BYTES
+  #isStopped: boolean = false
+
+  constructor(broker: AdminContext) {
+    this.#broker = broker
+    this.#ages = new PeriodicTask(broker.platform.clock, () => this.#measureAges())
+  }
+
+  stop(): void {
+    this.#isStopped = true
+  }
+
+  handlers(): Handlers<AdminContext> {
+    return {
+      GET_OVERVIEW: async (request, caller, { store, term, largeResponses }) => {
+        if (term.isActive) await store.offsets.awaitApplied()
+        // An entry is half as long as that of a queue.
+        const entries = (store.tables.topics.size + store.tables.offsets.size) / 2
+        return await largeResponses.run(Math.ceil(entries), caller, async yielder =>
+          responseTo(request, {}, Overview.encode(await this.#overview(yielder)))
+        )
+      }
+    }
+  }
+
+  async #overview(yielder: Yielder): Promise<Overview> {
+    const { store, consumers, platform } = this.#broker
+    const { clock, memory } = platform
+    const overview = Overview.of()
+    memory.shares.caches.track(this.#bytes)
+    const lagging = await this.#addBacklogs(overview, yielder)
+    await withUptimeTimeout(clock, WAIT_MS, Promise.all([store.sizes.measure(), this.#ages.run()]))
+    const [wallMs, nowMs] = [store.storeClock.wallMs(), clock.monotonicMs()]
+    for (const [backlog, { passed, oldest }] of lagging)
+      if (oldest && (oldest.passed === passed || nowMs - oldest.measuredMs < AGE_VALID_MS))
+        backlog.ageMs = Math.max(0, Math.round(wallMs - oldest.sinceMs))
+    for (const topic of new Set([...store.tables.topics.keys(), ...store.queues.topics()])) {
+      const queueIds = store.queues.queueIds(topic)
+      overview.topics.set(topic, this.#topic(topic, queueIds))
+      await yielder.step(1 + queueIds.length)
+    }
+    for (const { name, members } of consumers.groups()) overview.members.set(name, members.size)
+    overview.logBytes = store.lookups.endPosition - store.raft.log.startPosition
+    return overview
+  }
+
+  /** Resolves to the backlogs that need an age. */
+  async #addBacklogs({ backlogs }: Overview, yielder: Yielder): Promise<[Backlog, Lagging][]> {
+    const { store, modes, topics, consumers } = this.#broker
+    const all = new Map<string, Lagging>()
+    const found: [Backlog, Lagging][] = []
+    for (const [origin, group] of subscriptionsWithLag(this.#broker))
+      for (const topic of [origin, ...popRetryTopics(origin, group)]) {
+        if (topics.find(topic) === undefined) continue
+        await yielder.step()
+        const key = `${topic}@${group}`
+        const backlog: Backlog = { lag: 0, getTps: this.#rate(StatName.GROUP_GET_NUMS, key) }
+        getOrInsert(backlogs, group, () => new Map()).set(topic, backlog)
+        // Broadcasting members keep their own offsets.
+        if (consumers.find(group)?.messageModel === 'BROADCASTING') continue
+        const mode = modes.forGroup(topic, group)
+        const lag =
+          (await mode.keyOrder?.backlog(topic, group, yielder)) ??
+          (await mode.lag(topic, group, yielder, false)).messages
+        if (lag === 0) continue
+        backlog.lag = lag
+        let passed = -lag
+        for (const id of store.queues.queueIds(topic)) passed += store.queues.count(topic, id, 0)
+        const lagging = Object.assign(this.#lagging.get(key) ?? { topic, group }, { lag, passed })
+        all.set(key, lagging)
+        found.push([backlog, lagging])
+      }
+    this.#lagging = all
+    return found
+  }
+
+  /** Looks up the oldest message of the groups that have moved, the largest lag first. */
+  async #measureAges(): Promise<undefined> {
+    const { modes, store, platform } = this.#broker
+    const yielder = new Yielder(platform.clock)
+    const moved = [...this.#lagging.values()].filter(each => each.oldest?.passed !== each.passed)
+    for (const lagging of moved.sort((a, b) => b.lag - a.lag)) {
+      if (this.#isStopped) return
+      const { topic, group, passed } = lagging
+      const mode = modes.forGroup(topic, group)
+      // A damaged queue leaves only its own age unknown.
+      const lag = await mode.lag(topic, group, yielder).catch(() => null)
+      if (lag === null) continue
+      const sinceMs = lag.messages === 0 ? store.storeClock.wallMs() : lag.sinceMs
+      if (Number.isFinite(sinceMs))
+        lagging.oldest = { passed, sinceMs, measuredMs: platform.clock.monotonicMs() }
+    }
+  }
+
+  #topic(topic: string, queueIds: readonly number[]): TopicOverview {
+    const { queues, sizes, tables } = this.#broker.store
+    const { compacted } = tables
+    const size = sizes.of(topic)
+    const row: TopicOverview = {
+      bytes: size?.bytes,
+      isEstimate: size?.isEstimate === true,
+      messages: 0,
+      retentionMs: this.#retentionMs(topic),
+      putTps: this.#rate(StatName.TOPIC_PUT_NUMS, topic)
+    }
+    for (const id of queueIds) row.messages += queues.count(topic, id, queues.minOffset(topic, id))
+    if (!compacted.has(topic) || size === null || size.messages === row.messages) return row
+    // Relocated values are in no queue, and only the sum of all last values is known.
+    row.bytes = Math.max(size.bytes, compacted.usage.of(topic))
+    row.messages = Math.max(size.messages, compacted.keysOf(topic))
+    row.isEstimate = true
+    return row
+  }
+
+  /** Returns the age at which the topic's messages are deleted or expire; 0 if they never do. */
+  #retentionMs(topic: string): number {
+    const { config, store, topics } = this.#broker
+    const { fileReservedTime, tieredStoreFileReservedTime, deadLetterReservedTime } = config.values
+    if (store.tables.compacted.has(topic)) return 0
+    const liveMs = timeToLiveMs(topics.find(topic))
+    const logMs =
+      HOUR_MS * (store.tables.tiered.isOn ? tieredStoreFileReservedTime : fileReservedTime)
+    if (logMs === 0) return liveMs
+    if (!topic.startsWith(DLQ_PREFIX)) return Math.min(liveMs || logMs, logMs)
+    if (liveMs > 0 || deadLetterReservedTime === 0) return liveMs
+    return Math.max(logMs, deadLetterReservedTime * HOUR_MS)
+  }
+
+  #rate(name: StatName, key: string): number {
+    return this.#broker.stats.find(name, key)?.spans().minute.tps ?? 0
+  }
+}

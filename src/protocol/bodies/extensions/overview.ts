@@ -1,0 +1,44 @@
+import { bean } from '../../json/bean.ts'
+import { boolean, double, integer, mapOf, type Of, optional } from '../../json/schema.ts'
+
+const topicOverview = bean('TopicOverview', {
+  /** Size of its messages in the local log; absent until it is measured. */
+  bytes: optional(integer()),
+  /** Whether `bytes` is extrapolated. */
+  isEstimate: boolean(),
+  /** Messages that can be read, also from tiered storage. */
+  messages: integer(),
+  /** 0: no limit. */
+  retentionMs: integer(),
+  /** Messages stored per second, over the last minute. */
+  putTps: double()
+})
+/** @internal */
+export type TopicOverview = Of<typeof topicOverview>
+
+const backlog = bean('Backlog', {
+  /** Messages that wait or are being processed. */
+  lag: integer(),
+  /** Age of the oldest of them; absent until it is measured. */
+  ageMs: optional(integer()),
+  /** Messages read per second, over the last minute. */
+  getTps: double()
+})
+/** @internal */
+export type Backlog = Of<typeof backlog>
+
+/**
+ * The figures of all topics and consumer groups of a broker group.
+ * @internal
+ */
+export const Overview = bean('Overview', {
+  /** Size of the local log. */
+  logBytes: integer(),
+  topics: mapOf(topicOverview),
+  /** By group, then by topic. */
+  backlogs: mapOf(mapOf(backlog)),
+  /** Number of members of each connected group. */
+  members: mapOf(integer())
+})
+/** @internal */
+export type Overview = Of<typeof Overview>
