@@ -3,8 +3,10 @@
  * tab costs the brokers:
  *
  *   node build/bench/scenarios/console.js [--topics 10000] [--groups 5000] [--rounds 9] [--seconds 60]
+ *     [--filled 1000]
  *
- * Each group has offsets in the eight queues of a topic with messages. Linux only.
+ * Each group has offsets in the eight queues of a topic with messages. `--filled` topics have
+ * messages in all their queues. Linux only.
  */
 import { spawn } from 'node:child_process'
 import { rm } from 'node:fs/promises'
@@ -29,13 +31,14 @@ const { values: options } = parseArgs({
   options: {
     topics: { type: 'string', default: '10000' },
     groups: { type: 'string', default: '5000' },
+    filled: { type: 'string', default: '1000' },
     rounds: { type: 'string', default: '9' },
     seconds: { type: 'string', default: '60' }
   }
 })
 const QUEUES = 8
 /** Topics with messages, which the groups share. */
-const READ = 100
+const READ = Math.min(Number(options.filled), Number(options.topics))
 /** Most topics or groups of one request. */
 const LIST_MAX = 1_000
 const SENDERS = 64
@@ -64,8 +67,14 @@ try {
   )
   const url = `http://127.0.0.1:${port}`
   await until(START_TIMEOUT_MS, () => fetch(`${url}/style.css`).then(isOk, () => null))
-  process.stdout.write(`first page: ${(await timeOf(`${url}/`)).toFixed(0)} ms\n`)
-  for (const path of ['/', '/groups', '/topics', '/groups?q=42', '/topics?q=42']) {
+  const pid = brokers.pid(await brokers.leader())
+  for (const path of ['/topics', '/groups', '/']) {
+    const before = cpuSeconds(pid)
+    const tookMs = (await timeOf(url + path)).toFixed(0)
+    const cpuMs = ((cpuSeconds(pid) - before) * 1_000).toFixed(0)
+    process.stdout.write(`${path}: first load ${tookMs} ms, ${cpuMs} ms of the leader's CPU\n`)
+  }
+  for (const path of ['/', '/groups', '/topics', '/groups?sort=-ageMs', '/topics?q=42&sort=-lag']) {
     const times: number[] = []
     for (let round = 0; round < Number(options.rounds); round++) {
       await pause(PAUSE_MS)

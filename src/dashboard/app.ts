@@ -126,7 +126,7 @@ function servePages(app: Hono<Env>, responder: Responder, viewers: Viewers): voi
   for (const page of PAGES) {
     const { path, show } = page
     app.get(path, async context => {
-      const model = await loadData(page, context, searches)
+      const model = await loadData(page, context, searches, true)
       const shown = show(model, responder.viewOf(context))
       if (shown.redirect !== undefined) return context.redirect(shown.redirect)
       return responder.send(context, shown, { path, isLive: true })
@@ -222,9 +222,11 @@ function serveErrors(app: Hono<Env>, responder: Responder, logger: Logger): void
 function loadData(
   { load, isSearch }: Data,
   context: Context<Env>,
-  searches: KeyedMutex
+  searches: KeyedMutex,
+  isInteractive = false
 ): Promise<object> {
-  const run = (): Promise<object> => load(context.get('source'), queryOf(context))
+  const run = (): Promise<object> =>
+    load(context.get('source'), { ...queryOf(context), isInteractive })
   if (isSearch !== true) return run()
   const { name } = context.get('viewer')
   if (searches.pending(name) >= SEARCHES_MAX)

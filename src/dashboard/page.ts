@@ -11,6 +11,8 @@ export type Html = HtmlEscapedString | Promise<HtmlEscapedString>
  */
 export interface PageQuery {
   of(name: string): string
+  /** Whether a person waits for the page, so that it may omit slow figures. The API waits. */
+  readonly isInteractive?: boolean
 }
 
 /** The viewer of a page. */
@@ -110,8 +112,13 @@ export interface TablePage<T> {
   readonly total: number
 }
 
-export function tablePageSchema<T extends z.ZodType>(row: T): z.ZodType<TablePage<z.output<T>>> {
+/** `totals` describes further fields, about all rows. */
+export function tablePageSchema<T extends z.ZodType>(
+  row: T,
+  totals: z.ZodRawShape = {}
+): z.ZodType<TablePage<z.output<T>>> {
   return z.object({
+    ...totals,
     rows: z.array(row).readonly(),
     page: z.int(),
     pages: z.int(),

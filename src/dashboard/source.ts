@@ -4,7 +4,6 @@ import {
   ClientError,
   type ClientOptions,
   type Clusters,
-  type ConsumeStatsList,
   isMissing,
   leaderAddress,
   type Membership,
@@ -12,11 +11,13 @@ import {
   type TopicConfig
 } from '../client/index.ts'
 import { type ConsoleClientOptions, ITSELF, serveOneCluster, TtlCache } from '../client/parts.ts'
-import { type Clock, withUptimeTimeout } from '../platform/index.ts'
+import { BoundedMap, type Clock, withUptimeTimeout } from '../platform/index.ts'
 import type { OpenMessages } from '../protocol/index.ts'
 import type { Audit } from './audit.ts'
 import { TextError } from './errors.ts'
 import type { TimeSeriesSource } from './history/history.ts'
+import { type LagTrend, LagTrends } from './history/lagTrends.ts'
+import { type BrokerOverview, queryOverview } from './overview.ts'
 import type { Schemas } from './schemas/schemas.ts'
 
 /**
@@ -29,8 +30,7 @@ const TTL_MS_MAX = 10_000
 const DUTY_CYCLE = 0.01
 /** Time after which a member that does not respond is skipped, ms. */
 const PROBE_TIMEOUT_MS = 1_500
-/** Timeout of requests about all groups, ms. */
-const ALL_GROUPS_TIMEOUT_MS = 15_000
+const SILENT_MEMBERS_MAX = 1_000
 
 /** A broker group, with the member that serves its requests. */
 export interface BrokerLocation {
@@ -70,6 +70,8 @@ export type SharedSource = Omit<ClusterSource, 'admin'>
 interface Shared {
   admin: Admin
   cached: Cached
+  /** Members whose probe has timed out. Pages do not wait for them until they have responded. */
+  silent: BoundedMap<string, true>
 }
 
 /** Data from name servers and brokers, cached for a moment. */
@@ -150,11 +152,14 @@ export class ClusterSource {
     return this.#shared.cached.groups.get(broker)
   }
 
-  /**
-   * Returns the progress of a broker's consumer groups, summed by topic except on RocketMQ brokers.
-   */
-  progress(broker: string): Promise<ConsumeStatsList> {
-    return this.#shared.cached.progress.get(broker)
+  /** Returns the figures of a broker group's topics and consumer groups. */
+  async overview({
+    broker,
+    address
+  }: BrokerLocation): Promise<BrokerOverview & { trend: LagTrend | null }> {
+    const { overviews, trends } = this.#shared.cached
+    const overview = await overviews.get(address)
+    return { ...overview, trend: trends.add(broker, overview) }
   }
 
   /**
@@ -228,10 +233,19 @@ export class ClusterSource {
     return null
   }
 
-  #isResponsive(address: string): Promise<boolean> {
-    return withUptimeTimeout(this.clock, PROBE_TIMEOUT_MS, this.runtimeStats(address)).catch(
+  async #isResponsive(address: string): Promise<boolean> {
+    const { silent } = this.#shared
+    const probe = this.runtimeStats(address).then(
+      () => {
+        silent.delete(address)
+        return true
+      },
       () => false
     )
+    if (silent.has(address)) return false
+    if (await withUptimeTimeout(this.clock, PROBE_TIMEOUT_MS, probe)) return await probe
+    silent.set(address, true)
+    return false
   }
 }
 
@@ -245,7 +259,9 @@ interface Cached {
   readonly runtimeStats: TtlCache<ReadonlyMap<string, string>>
   readonly topics: TtlCache<ReadonlyMap<string, TopicConfig>>
   readonly groups: TtlCache<ReadonlyMap<string, SubscriptionGroupConfig>>
-  readonly progress: TtlCache<ConsumeStatsList>
+  readonly overviews: TtlCache<BrokerOverview>
+  /** Cleared after a change too: a reset of offsets is no trend. */
+  readonly trends: LagTrends
   readonly open: TtlCache<OpenMessages | null>
 }
 
@@ -253,7 +269,7 @@ function connect(options: ConsoleClientOptions, clock: Clock): Shared {
   const admin = new Admin(options)
   if (options.accessKey)
     serveOneCluster(admin.requester, { name: options.onlyCluster, hasAccessControl: true })
-  return { admin, cached: cachedOf(admin, clock) }
+  return { admin, cached: cachedOf(admin, clock), silent: new BoundedMap(SILENT_MEMBERS_MAX) }
 }
 
 function cachedOf(admin: Admin, clock: Clock): Cached {
@@ -268,7 +284,8 @@ function cachedOf(admin: Admin, clock: Clock): Cached {
     runtimeStats: cached(address => admin.brokers.runtimeInfo(address)),
     topics: table(address => admin.topics.all(address)),
     groups: table(address => admin.topics.groups(address)),
-    progress: table(address => admin.brokers.consumeSums(address, ALL_GROUPS_TIMEOUT_MS)),
+    overviews: table(address => queryOverview(admin, clock, address)),
+    trends: new LagTrends(),
     open: table(address =>
       admin.tracking.open(address).catch((error: unknown) => {
         if (error instanceof ClientError) return null

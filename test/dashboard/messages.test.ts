@@ -5,7 +5,7 @@ import { strFromU8, unzipSync } from 'fflate'
 import t from 'tap'
 import { connect, DeadLetter } from '../../src/client/index.ts'
 import type { DeadLetters } from '../../src/dashboard/deadLetters/deadLetters.ts'
-import { timeAtRate } from '../../src/dashboard/history/catchUp.ts'
+import { LagTrends } from '../../src/dashboard/history/lagTrends.ts'
 import { shownBody } from '../../src/dashboard/messages/bodies.ts'
 import type { Message } from '../../src/dashboard/messages/message.ts'
 import type { Messages } from '../../src/dashboard/messages/messages.ts'
@@ -33,9 +33,15 @@ t.test('bodies are shown as JSON, text or bytes', async t => {
 })
 
 t.test('the time to clear a lag is estimated from its rate', async t => {
-  t.equal(timeAtRate([null, 500, 450, 400], 10_000, 400), 80_000)
-  t.equal(timeAtRate([400, 400], 10_000, 400), null)
-  t.equal(timeAtRate([null, null], 10_000, 400), null)
+  const trends = new LagTrends()
+  const rate = (seconds: number, lag: number) =>
+    trends.add('b', { atMs: seconds * 1_000, lags: new Map([['G', lag]]) })?.('G')
+  t.equal(rate(0, 500), undefined)
+  t.equal(rate(10, 450), undefined, 'two commits make no trend')
+  t.equal(rate(20, 400), 5)
+  t.equal(rate(80, 400), 0, 'only the last minute counts')
+  t.equal(rate(140, 460), -1)
+  t.equal(rate(3_600, 1), undefined, 'old samples are dropped')
 })
 
 t.test('a slow response pauses the live messages for at most ten seconds', async t => {

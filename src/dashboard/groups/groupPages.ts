@@ -6,6 +6,7 @@ import { offsetLinks } from '../topics/topicPages.ts'
 import { chart } from '../views/chart.ts'
 import {
   actionLink,
+  atLeast,
   definitionList,
   groupLink,
   messagePath,
@@ -19,9 +20,11 @@ import {
   UNKNOWN
 } from '../views/html.ts'
 import { listPage } from '../views/listPage.ts'
+import { ageText, outlookText } from './backlogs.ts'
 import { type Client, clientResponse, loadClient } from './client.ts'
 import {
   GROUP_KINDS,
+  GROUP_SORTING,
   type Group,
   type GroupRow,
   groupResponse,
@@ -34,7 +37,7 @@ import { type Keys, keysPath, keyTable } from './keys.ts'
 import type { OutstandingCounts } from './open.ts'
 
 export const GROUP_PAGES = [
-  listPage({
+  listPage<GroupRow>({
     path: '/groups',
     summary: 'Consumer groups, those with the largest lag and most retries first',
     title: 'Consumer groups',
@@ -48,20 +51,30 @@ export const GROUP_PAGES = [
     create: { name: 'createGroup', title: 'Create group' },
     row: groupRow,
     load: loadGroups,
+    sorting: GROUP_SORTING,
     columns: view => [
-      { title: 'Group', of: ({ name }) => groupLink(view, name) },
+      { title: 'Group', sort: 'name', of: ({ name }) => groupLink(view, name) },
       {
         title: 'Members',
+        sort: 'members',
         of: ({ members, isPopping }) => (members === 0 && isPopping ? UNKNOWN : number(members)),
         isNumber: true
       },
-      { title: 'Lag', of: row => withPopped(number(row.lag), row, view), isNumber: true },
-      { title: 'Waiting retries', of: retriesText, isNumber: true },
-      { title: 'Dead letters', of: row => deadText(row, view), isNumber: true },
-      { title: 'Out/s', of: ({ getTps }) => number(getTps), isNumber: true },
-      { title: 'Consumed up to', of: ({ lastMs }) => time(lastMs) },
-      { title: 'Consumption', of: row => consumption(row, view) },
-      { title: 'Version', of: ({ version }) => version || UNKNOWN },
+      { title: 'Lag', sort: 'lag', of: row => withPopped(lagText(row), row, view), isNumber: true },
+      { title: 'Age of oldest', sort: 'ageMs', of: row => ageText(row, view), isNumber: true },
+      {
+        title: 'Caught up in',
+        sort: 'caughtUpInMs',
+        of: row => outlookText(row, view),
+        isNumber: true
+      },
+      { title: 'Waiting retries', sort: 'retries', of: retriesText, isNumber: true },
+      { title: 'Dead letters', sort: 'dead', of: row => deadText(row, view), isNumber: true },
+      { title: 'Out/s', sort: 'getTps', of: ({ getTps }) => number(getTps), isNumber: true },
+      {
+        title: 'Consumption',
+        of: row => html`${consumption(row, view)}<small>${row.version}</small>`
+      },
       { title: 'Topics', of: row => firstTopics(row, view) }
     ]
   }),
@@ -100,12 +113,8 @@ function firstTopics({ name, topics }: GroupRow, view: View): Html {
 ${more > 0 ? html`<a href="${view.to(`/groups/${encodeURIComponent(name)}`)}">${view.translate('and {0} more', more)}</a>` : ''}`
 }
 
-function lagText({ lag, caughtUpInMs }: Group, { translate }: View): string {
-  if (caughtUpInMs === null || lag === 0) return number(lag)
-  const minutes = Math.max(1, Math.round(caughtUpInMs / 60_000))
-  const left =
-    minutes < 120 ? translate('{0} min', minutes) : translate('{0} hours', Math.round(minutes / 60))
-  return translate('{0}, caught up in about {1}', lag, left)
+function lagText({ lag, isPartial, model }: Group | GroupRow): string {
+  return model === 'BROADCASTING' ? UNKNOWN : atLeast(number(lag), isPartial)
 }
 
 /** A pop moves the offsets, so the lag omits the messages that run or wait for their redelivery. */
@@ -175,7 +184,9 @@ function groupBody(group: Group, view: View): Html {
   const client = (id: string): Html =>
     html`<a href="${to(`/groups/${encodeURIComponent(group.name)}/clients/${encodeURIComponent(id)}`)}">${id}</a>`
   return html`${definitionList([
-    [translate('Lag'), withPopped(lagText(group, view), group, view)],
+    [translate('Lag'), withPopped(lagText(group), group, view)],
+    [translate('Age of oldest'), ageText(group, view)],
+    [translate('Caught up in'), outlookText(group, view)],
     [translate('Waiting retries'), retriesText(group)],
     [translate('Retry limit'), retryLimit(group, view)],
     [

@@ -10,13 +10,20 @@ import {
 import { isGroupTopic, isSystemGroup, ResponseCode } from '../../protocol/index.ts'
 import { softwareOf, versionOf } from '../clients/software.ts'
 import { NotFoundError } from '../errors.ts'
-import { timeToCatchUp } from '../history/catchUp.ts'
+import { lagOf } from '../overview.ts'
 import { matchesSearch, type PageQuery, paginate, type TablePage } from '../page.ts'
+import { type Sorting, sortRows } from '../sorting.ts'
 import type { ClusterSource } from '../source.ts'
-import { lagOf } from '../topics/topics.ts'
+import { backlogsOf, type GroupBacklog, NO_OUTLOOK, outlookFields, outlookOf } from './backlogs.ts'
 import { countJobs, jobsOfTopic } from './jobCounts.ts'
 import { findKeys, keysResponse } from './keys.ts'
-import { outstandingFields, outstandingOf, retriesOf, retryRow } from './open.ts'
+import {
+  type OutstandingCounts,
+  outstandingFields,
+  outstandingOf,
+  retriesOf,
+  retryRow
+} from './open.ts'
 import { ownersOf } from './owners.ts'
 
 export const GROUP_KINDS = ['normal', 'FIFO', 'system'] as const
@@ -34,73 +41,73 @@ export const groupRow = z.object({
   lag: z.int().describe('messages that are not consumed yet'),
   ...outstandingFields,
   getTps: z.number().describe('messages read per second, over the last minute'),
-  lastMs: z
-    .number()
-    .describe('store time of the last consumed message, ms since 1970; 0 if unknown'),
+  ...outlookFields,
   members: z.int().describe('connected members'),
   ...consumption,
   version: z.string().describe("version of the members' client; empty if unknown")
 })
 export type GroupRow = z.output<typeof groupRow>
 
-export type Progress = Pick<GroupRow, 'name' | 'kind' | 'topics' | 'lag' | 'getTps'>
+export type Progress = Pick<GroupRow, 'name' | 'kind'> & GroupBacklog
+
+/** Time after which the page appears without retries, which brokers may first have to read, ms. */
+const RETRIES_WAIT_MS = 600
+const NO_MEMBERS = { members: 0, type: null, model: null, version: '' }
+
+export const GROUP_SORTING: Sorting<Progress & { open: OutstandingCounts }> = {
+  keys: {
+    name: row => row.name,
+    members: row => row.members,
+    lag: row => row.lag,
+    ageMs: row => row.outlook.ageMs,
+    caughtUpInMs: ({ outlook: { outlook, caughtUpInMs } }) =>
+      outlook === 'notCatchingUp' ? Number.POSITIVE_INFINITY : caughtUpInMs,
+    retries: row => row.open.retries,
+    dead: row => row.open.dead,
+    getTps: row => row.getTps
+  },
+  byDefault: '-lag'
+}
 
 /**
- * Returns groups whose names contain the field `q`, those with the largest lag and most retries
- * first. The field `kind` selects one kind, or `all`.
+ * Returns groups whose names contain the field `q`, by default those with the largest lag and most
+ * retries first. The field `kind` selects one kind, or `all`.
  */
 export async function loadGroups(
   source: ClusterSource,
   query: PageQuery
 ): Promise<TablePage<GroupRow>> {
-  const [progress, open] = await Promise.all([progressOf(source, query), outstandingOf(source)])
-  const all = progress.map(row => {
-    const { nextIds: _, ...counts } = open(row.name)
-    return { ...row, ...counts }
-  })
-  all.sort((a, b) => b.lag + b.retries - (a.lag + a.retries))
-  const part = paginate(all, query)
-  const rows = part.rows.map(async row => {
-    const [members, offsets] = await Promise.all([
-      membersOf(source, row.name),
-      offsetsOf(source, row.name)
-    ])
-    const lastMs = Math.max(0, ...offsets.map(([, { lastTimestamp }]) => lastTimestamp))
-    return { ...row, ...members, lastMs }
+  const [progress, openOf] = await Promise.all([
+    progressOf(source, query),
+    outstandingOf(source, query.isInteractive === true ? RETRIES_WAIT_MS : undefined)
+  ])
+  const all = progress.map(row => ({ ...row, open: openOf(row.name) }))
+  all.sort((a, b) => b.lag - a.lag || b.open.retries - a.open.retries)
+  const part = paginate(sortRows(all, GROUP_SORTING, query), query)
+  const rows = part.rows.map(async ({ open: { nextIds: _, ...counts }, outlook, ...row }) => {
+    const members = row.members === 0 ? NO_MEMBERS : await membersOf(source, row.name)
+    const known = members.model === 'BROADCASTING' ? NO_OUTLOOK : outlook
+    return { ...row, ...counts, ...members, ...known }
   })
   return { ...part, rows: await Promise.all(rows) }
 }
 
-/** Returns all groups that `loadGroups` would return on its pages. */
+/** Returns all groups that `loadGroups` would return on its pages, the largest lag first. */
 export async function progressOf(source: ClusterSource, query: PageQuery): Promise<Progress[]> {
   const brokers = await source.brokers()
+  const [backlogOf, tables] = await Promise.all([
+    backlogsOf(source),
+    Promise.all(brokers.map(address => source.groups(address)))
+  ])
   const found = new Map<string, Progress>()
   const chosen = query.of('kind')
-  const add = (name: string, config: SubscriptionGroupConfig | undefined): Progress | null => {
-    const kind = kindOf(name, config)
-    if (chosen === '' ? kind === 'system' : chosen !== 'all' && chosen !== kind) return null
-    if (!matchesSearch(name, query)) return null
-    const known = found.get(name)
-    if (known !== undefined) return known
-    const row = { name, kind, topics: [], lag: 0, getTps: 0 }
-    found.set(name, row)
-    return row
-  }
-  for (const address of brokers) {
-    const configs = await source.groups(address)
-    for (const [name, config] of configs) add(name, config)
-    for (const part of (await source.progress(address)).consumeStatsList)
-      for (const [name, topics] of part) {
-        const row = add(name, configs.get(name))
-        if (row === null) continue
-        const offsets = topics.flatMap(({ offsetTable }) => offsetTable)
-        row.lag += lagOf(offsets)
-        row.getTps += topics.reduce((sum, { consumeTps }) => sum + consumeTps, 0)
-        const names = new Set(row.topics)
-        for (const [{ topic }] of offsets) if (!isGroupTopic(topic)) names.add(topic)
-        row.topics = [...names]
-      }
-  }
+  for (const configs of tables)
+    for (const [name, config] of configs) {
+      const kind = kindOf(name, config)
+      if (chosen === '' ? kind === 'system' : chosen !== 'all' && chosen !== kind) continue
+      if (matchesSearch(name, query) && !found.has(name))
+        found.set(name, { name, kind, ...backlogOf(name) })
+    }
   return [...found.values()].sort((a, b) => b.lag - a.lag || compareText(a.name, b.name))
 }
 
@@ -188,12 +195,7 @@ export const groupResponse = z.object({
     .describe('for the five topics with the largest lag; empty on RocketMQ'),
   retryLimits: z.array(z.int()).describe('retry limits of its connected members, if they have any'),
   nextRetries: z.array(retryRow).describe('some of the retries that are due first'),
-  caughtUpInMs: z
-    .number()
-    .nullable()
-    .describe(
-      'time until the lag is 0 at the rate of the last minutes; null if it does not shrink'
-    ),
+  ...outlookFields,
   ...consumption,
   places: z.array(groupLocation).describe('settings at each broker group'),
   queues: z.array(progressRow),
@@ -281,7 +283,7 @@ export async function loadGroup(
     jobs,
     retryLimits: [...owners.retries].sort((a, b) => a - b),
     nextRetries: await retriesOf(source, nextIds),
-    caughtUpInMs: await timeToCatchUp(source, name, lag),
+    ...(connection?.messageModel === 'BROADCASTING' ? NO_OUTLOOK : await outlookOf(source, name)),
     type: connection?.consumeType ?? null,
     model: connection?.messageModel ?? null,
     places: configs.map(({ cluster, broker, config }) => ({

@@ -3,6 +3,7 @@
  * consumed.
  */
 import { z } from 'zod'
+import { withUptimeTimeout } from '../../platform/index.ts'
 import { MessageProperty, RETRY_REASON } from '../../protocol/index.ts'
 import { messageById } from '../messages/message.ts'
 import type { ClusterSource } from '../source.ts'
@@ -28,11 +29,20 @@ export const retryRow = z.object({
   reason: z.string().describe('the last failure; empty if unknown')
 })
 
-/** Queries all broker groups. Returns a function that returns a group's totals. */
+/**
+ * Queries all broker groups, for at most `waitMs`. Returns a function that returns a group's
+ * totals.
+ */
 export async function outstandingOf(
-  source: ClusterSource
+  source: ClusterSource,
+  waitMs?: number
 ): Promise<(group: string) => OutstandingCounts & { nextIds: string[] }> {
-  const responses = await Promise.all((await source.brokers()).map(each => source.open(each)))
+  const requests = (await source.brokers()).map(async broker => {
+    const open = source.open(broker)
+    const isInTime = waitMs === undefined || (await withUptimeTimeout(source.clock, waitMs, open))
+    return isInTime ? await open : null
+  })
+  const responses = await Promise.all(requests)
   const mayHaveMore = responses.some(response => response?.isComplete !== true)
   const byName = responses.map(response => new Map(response?.groups.map(each => [each.name, each])))
   return group => {

@@ -1,34 +1,4 @@
-import type { ClusterSource } from '../source.ts'
 import type { Values } from './history.ts'
-import { seriesOf } from './series.ts'
-
-/** Window over which the rate is measured, ms. */
-const WINDOW_MS = 300_000
-
-/**
- * Returns the time until a group has consumed its lag at the rate of the last five minutes, ms.
- * Returns null if the lag is not shrinking.
- */
-export async function timeToCatchUp(
-  { history, clock }: ClusterSource,
-  group: string,
-  lag: number
-): Promise<number | null> {
-  if (lag === 0) return 0
-  const nowMs = clock.wallMs()
-  const names = [seriesOf.groupLag(group)]
-  // A failure here must not fail the whole page.
-  const found = await history.read(names, nowMs - WINDOW_MS, nowMs, nowMs).catch(() => null)
-  return found === null ? null : timeAtRate(found.series[0]!, found.stepMs, lag)
-}
-
-/** Extrapolates from the first and last value when the lag will reach zero. */
-export function timeAtRate(values: Values, stepMs: number, lag: number): number | null {
-  const from = values.findIndex(value => value !== null)
-  const to = values.findLastIndex(value => value !== null)
-  const decrease = from === -1 ? 0 : values[from]! - values[to]!
-  return decrease > 0 ? (lag * (to - from) * stepMs) / decrease : null
-}
 
 /** Minimum number of samples for a trend. */
 const SAMPLES_MIN = 3

@@ -1,7 +1,6 @@
 import { type Clock, type Logger, PeriodicTask, reasonOf } from '../../platform/index.ts'
 import type { ClusterSource } from '../source.ts'
 import { isUserTopic, ownTopics } from '../topics/kinds.ts'
-import { lagOf } from '../topics/topics.ts'
 import type { History } from './history.ts'
 import { seriesOf } from './series.ts'
 
@@ -62,19 +61,18 @@ export class Sampler {
       metrics.set(name, (metrics.get(name) ?? 0) + value)
     }
     const locations = await this.#source.locations()
-    for (const { broker, address } of locations) {
+    for (const location of locations) {
+      const { broker, address } = location
       const info = await this.#source.runtimeStats(address)
       const rate = (name: string): number => Number.parseFloat(info.get(name) ?? '') || 0
       add(seriesOf.brokerIn(broker), rate('putTps'))
       add(seriesOf.brokerOut(broker), rate('getTransferredTps') || rate('getTransferedTps'))
-      for (const part of (await this.#source.progress(address)).consumeStatsList)
-        for (const [group, topics] of part)
-          for (const { offsetTable, consumeTps } of topics) {
-            add(seriesOf.groupLag(group), lagOf(offsetTable))
-            add(seriesOf.groupOut(group), consumeTps)
-            const topic = offsetTable[0]?.[0].topic
-            if (topic !== undefined) add(seriesOf.topicOut(topic), consumeTps)
-          }
+      for (const [group, topics] of (await this.#source.overview(location)).backlogs)
+        for (const [topic, { lag, getTps }] of topics) {
+          add(seriesOf.groupLag(group), lag)
+          add(seriesOf.groupOut(group), getTps)
+          add(seriesOf.topicOut(topic), getTps)
+        }
     }
     await this.#queryTopics(locations.map(({ address }) => address))
     for (const [topic, rate] of this.#rates) add(seriesOf.topicIn(topic), rate)

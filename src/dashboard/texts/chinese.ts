@@ -1,5 +1,6 @@
 import { CHINESE_JOBS } from './chineseJobs.ts'
 import { CHINESE_KEYS } from './chineseKeys.ts'
+import { CHINESE_LISTS } from './chineseLists.ts'
 import { CHINESE_QUOTAS } from './chineseQuotas.ts'
 import { CHINESE_STATES } from './chineseStates.ts'
 
@@ -312,7 +313,6 @@ export const CHINESE = {
   Language: '语言',
   '{0} min': '{0} 分钟',
   '{0} hours': '{0} 小时',
-  '{0}, caught up in about {1}': '{0}，预计 {1}后消费完',
   'No members connected.': '没有在线消费者。',
   'Consumer offset': '消费位点',
   'In flight': '消费中',
@@ -485,6 +485,7 @@ export const CHINESE = {
     '将向消费组 {0} 重新投递 {1} 条死信消息，并重新计算重试次数；其他消费组不受影响。',
   ...CHINESE_JOBS,
   ...CHINESE_KEYS,
+  ...CHINESE_LISTS,
   ...CHINESE_QUOTAS,
   ...CHINESE_STATES
 }

@@ -5,21 +5,33 @@ import { type Html, page, type View } from '../page.ts'
 import { chart } from '../views/chart.ts'
 import {
   actionLink,
+  atLeast,
   definitionList,
+  duration,
   groupLink,
+  noWrap,
   number,
+  size,
   table,
   time,
   topicLink
 } from '../views/html.ts'
 import { listPage } from '../views/listPage.ts'
 import { TOPIC_KINDS } from './kinds.ts'
-import { loadTopic, loadTopics, type Topic, topicResponse, topicRow } from './topics.ts'
+import {
+  loadTopics,
+  TOPIC_SORTING,
+  type TopicRow,
+  type TopicTotals,
+  topicRow,
+  topicTotals
+} from './topicList.ts'
+import { loadTopic, type Topic, topicResponse } from './topics.ts'
 
 export const TOPIC_PAGES = [
-  listPage({
+  listPage<TopicRow, TopicTotals>({
     path: '/topics',
-    summary: 'Topics by name',
+    summary: 'Topics, the largest first',
     title: 'Topics',
     kinds: TOPIC_KINDS,
     texts: {
@@ -31,12 +43,23 @@ export const TOPIC_PAGES = [
     create: { name: 'createTopic', title: 'Create topic' },
     row: topicRow,
     load: loadTopics,
+    sorting: TOPIC_SORTING,
+    totals: { fields: topicTotals.shape, show: diskUsage },
     columns: view => [
-      { title: 'Topic', of: ({ name }) => topicLink(view, name) },
-      { title: 'Kind', of: ({ kind }) => view.translate(kind) },
-      { title: 'Queues', of: ({ queues }) => number(queues), isNumber: true },
-      { title: 'Access', of: ({ perm }) => permText(perm) },
-      { title: 'In/s', of: ({ putTps }) => number(putTps), isNumber: true }
+      { title: 'Topic', sort: 'name', of: row => nameCell(row, view) },
+      { title: 'Kind', sort: 'kind', of: ({ kind }) => view.translate(kind) },
+      { title: 'Size', sort: 'bytes', of: sizeCell, isNumber: true },
+      {
+        title: 'Messages',
+        sort: 'messages',
+        of: row => atLeast(number(row.messages), row.isPartial),
+        isNumber: true
+      },
+      { title: 'Largest lag', sort: 'lag', of: row => lagCell(row, view), isNumber: true },
+      { title: 'Retention', sort: 'retentionMs', of: row => retention(row, view), isNumber: true },
+      { title: 'In/s', sort: 'putTps', of: ({ putTps }) => number(putTps), isNumber: true },
+      { title: 'Queues', sort: 'queues', of: ({ queues }) => number(queues), isNumber: true },
+      { title: 'Access', sort: 'perm', of: ({ perm }) => permText(perm) }
     ]
   }),
   page({
@@ -51,6 +74,36 @@ export const TOPIC_PAGES = [
     })
   })
 ]
+
+/** Shows the size of each kind of topic, also of those that the list omits. */
+function diskUsage(
+  { logBytes, kinds, isPartial }: TopicTotals,
+  { translate, to }: View
+): Html | string {
+  if (kinds.length === 0) return ''
+  const rest = kinds.reduce((left, { bytes }) => left - bytes, logBytes)
+  return html`<p class="totals"><strong>${translate('Log on disk: {0}', atLeast(size(logBytes), isPartial))}</strong>
+${kinds.map(({ kind, bytes }) => html`<a href="${to('/topics', { kind })}">${translate('{0}: {2}', translate(kind), '', atLeast(size(bytes), isPartial))}</a>`)}
+${isPartial || rest <= 0 ? '' : html`<span>${translate('not in a topic: {0}', size(rest))}</span>`}</p>`
+}
+
+/** Links to the topic's page, unless it has no route. */
+function nameCell({ name, kind, queues }: TopicRow, view: View): Html {
+  return kind === 'system' && queues === 0 ? noWrap(name) : topicLink(view, name)
+}
+
+function sizeCell({ bytes, isPartial, isEstimate }: TopicRow): string {
+  return isEstimate && !isPartial ? `≈ ${size(bytes)}` : atLeast(size(bytes), isPartial)
+}
+
+function lagCell({ lag, lagGroup, isLagPartial }: TopicRow, view: View): Html {
+  return html`${atLeast(number(lag), isLagPartial)}${lagGroup === '' ? '' : html`<small>${groupLink(view, lagGroup)}</small>`}`
+}
+
+function retention({ kind, retentionMs }: TopicRow, view: View): string {
+  if (retentionMs !== 0) return duration(retentionMs, view)
+  return view.translate(kind === 'dead letters' ? 'until resolved' : 'no limit')
+}
 
 function topicLinks({ name, kind }: Topic, view: View): Html {
   const topic = { topic: name }

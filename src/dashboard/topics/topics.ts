@@ -1,56 +1,12 @@
 import { z } from 'zod'
 import { compareText, isRejection, type TopicConfig, type TopicRoute } from '../../client/index.ts'
-import { pushTo } from '../../platform/index.ts'
-import { DLQ_PREFIX, ResponseCode } from '../../protocol/index.ts'
+import { ResponseCode } from '../../protocol/index.ts'
 import { NotFoundError } from '../errors.ts'
-import { matchesSearch, type PageQuery, paginate, type TablePage } from '../page.ts'
+import { lagOf } from '../overview.ts'
+import type { PageQuery } from '../page.ts'
 import { schema } from '../schemas/schemas.ts'
 import type { ClusterSource } from '../source.ts'
-import { isChosen, isUserTopic, kindOf, ownTopics, TOPIC_KINDS } from './kinds.ts'
-
-export const topicRow = z.object({
-  name: z.string(),
-  kind: z.enum(TOPIC_KINDS),
-  queues: z.int().describe('writable queues of all broker groups'),
-  perm: z.int().describe('bits: 2 writable, 4 readable'),
-  putTps: z.number().describe('messages stored per second, over the last minute')
-})
-export type TopicRow = z.output<typeof topicRow>
-
-/** Returns topics whose names contain the field `q`, of the field `kind`. */
-export async function loadTopics(
-  source: ClusterSource,
-  query: PageQuery
-): Promise<TablePage<TopicRow>> {
-  const brokers = await source.brokers()
-  const own = ownTopics(await source.clusters())
-  const topics = new Map<string, TopicConfig[]>()
-  for (const address of brokers)
-    for (const [name, config] of await source.topics(address))
-      if (matchesSearch(name, query) && isChosen(kindOf(config, own), query.of('kind')))
-        pushTo(topics, name, config)
-  const part = paginate(
-    [...topics].sort(([a], [b]) => compareText(a, b)),
-    query
-  )
-  const rows = part.rows.map(async ([name, configs]) => ({
-    name,
-    kind: kindOf(configs[0]!, own),
-    queues: configs.reduce((sum, { writeQueueNums }) => sum + writeQueueNums, 0),
-    perm: configs[0]!.perm,
-    putTps: await putRate(source, brokers, name)
-  }))
-  return { ...part, rows: await Promise.all(rows) }
-}
-
-async function putRate(
-  source: ClusterSource,
-  brokers: readonly string[],
-  topic: string
-): Promise<number> {
-  const rates = await Promise.all(brokers.map(address => source.putRate(address, topic)))
-  return rates.reduce((sum, rate) => sum + rate, 0)
-}
+import { isUserTopic, kindOf, ownTopics, TOPIC_KINDS } from './kinds.ts'
 
 const queueRow = z.object({
   broker: z.string(),
@@ -162,21 +118,6 @@ export async function topicConfigs(source: ClusterSource, topic: string): Promis
     if (config !== undefined) found.push({ cluster, broker, address, config })
   }
   return found
-}
-
-/**
- * Returns the number of messages that are not consumed yet. Dead letters are excluded; a group has
- * offsets in that topic if some were resent.
- */
-export function lagOf(
-  offsets: Iterable<
-    readonly [{ readonly topic: string }, { brokerOffset: number; consumerOffset: number }]
-  >
-): number {
-  let lag = 0
-  for (const [{ topic }, { brokerOffset, consumerOffset }] of offsets)
-    if (!topic.startsWith(DLQ_PREFIX)) lag += Math.max(0, brokerOffset - consumerOffset)
-  return lag
 }
 
 /** Returns the names of all topics of users. */

@@ -1,6 +1,7 @@
 import { html } from 'hono/html'
 import { timeText } from '../../admin/index.ts'
-import type { Html, TablePage, View } from '../page.ts'
+import type { Html, PageQuery, TablePage, View } from '../page.ts'
+import type { Order } from '../sorting.ts'
 import type { Text } from '../texts/texts.ts'
 
 const numbers = new Intl.NumberFormat('en-US', { maximumFractionDigits: 1 })
@@ -33,26 +34,74 @@ export function percent(fraction: number | null | undefined): string {
   return fraction == null || fraction < 0 ? UNKNOWN : `${numbers.format(fraction * 100)} %`
 }
 
+const SIZE_UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB']
+
+export function size(bytes: number | null): string {
+  if (bytes === null) return UNKNOWN
+  const power = SIZE_UNITS.findLastIndex((_, at) => at === 0 || bytes >= 1_024 ** at)
+  return `${number(bytes / 1_024 ** power)} ${SIZE_UNITS[power]}`
+}
+
+/** Formats ms in the largest unit of which there are two. */
+export function duration(ms: number | null, { translate }: View): string {
+  if (ms === null) return UNKNOWN
+  if (ms < 120_000) return translate('{0} s', Math.ceil(ms / 1_000))
+  const hours = ms / 3_600_000
+  if (hours < 2) return translate('{0} min', Math.round(hours * 60))
+  return hours < 48 ? translate('{0} hours', hours) : translate('{0} days', hours / 24)
+}
+
+/** Marks a figure that lacks a part. */
+export function atLeast(text: string, isPartial: boolean): string {
+  return isPartial && text !== UNKNOWN ? `≥ ${text}` : text
+}
+
 /** A column with its title and cells. Numbers are right-aligned. */
 export interface Column<T> {
   readonly title: Text
   readonly of: (row: T) => Html | string
   readonly isNumber?: boolean
+  /** The key of the list's `Sorting` by which its title sorts. */
+  readonly sort?: string
 }
 
 /** Creates a table. On a phone, each row becomes a card with the titles beside the values. */
 export function table<T>(
-  { translate }: View,
+  view: View,
   columns: readonly Column<T>[],
   rows: readonly T[],
-  empty: Text
+  empty: Text,
+  order?: Order
 ): Html {
+  const { translate } = view
   if (rows.length === 0) return html`<p class="empty">${translate(empty)}</p>`
   const titles = columns.map(({ title }) => translate(title))
   return html`<div class="scroll"><table>
-<thead><tr>${columns.map(({ isNumber }, i) => html`<th${kind(isNumber)}>${titles[i]}</th>`)}</tr></thead>
+<thead><tr>${columns.map(column => heading(view, column, order))}</tr></thead>
 <tbody>${rows.map(row => html`<tr>${columns.map((column, i) => html`<td${kind(column.isNumber)} data-title="${titles[i]}"><div>${column.of(row)}</div></td>`)}</tr>`)}</tbody>
 </table></div>`
+}
+
+/** Creates a column's title. The first click sorts numbers descending, and the next reverses. */
+function heading(
+  { translate, query }: View,
+  { title, isNumber = false, sort }: Column<never>,
+  order?: Order
+): Html {
+  if (sort === undefined) return html`<th${kind(isNumber)}>${translate(title)}</th>`
+  const current = order?.key === sort ? order : null
+  const isDescending = current === null ? isNumber : !current.isDescending
+  const href = linkWith(query, { sort: isDescending ? `-${sort}` : sort }, ['kind', 'live'])
+  const state = current && html` aria-sort="${current.isDescending ? 'descending' : 'ascending'}"`
+  const hint = translate(isDescending ? 'Sort descending' : 'Sort ascending')
+  return html`<th${kind(isNumber)}${state}><a href="${href}" title="${hint}">${translate(title)}</a></th>`
+}
+
+/** Returns a link to the same page with new fields, its search, and the `kept` fields. */
+function linkWith(query: PageQuery, changed: Record<string, string>, kept: string[]): string {
+  const fields = new URLSearchParams(changed)
+  for (const name of ['q', ...kept]) if (query.of(name) !== '') fields.set(name, query.of(name))
+  return `?${String(fields)}`
 }
 
 function kind(isNumber = false): Html | string {
@@ -76,6 +125,7 @@ export function search({ translate, query }: View, label: Text, choice?: Choice)
   return html`<form class="search" role="search">
 <input type="search" name="q" value="${query.of('q')}" placeholder="${translate(label)}" aria-label="${translate(label)}">
 ${choice === undefined ? '' : html`<select name="${choice.name}" aria-label="${translate(choice.label)}">${choice.options.map(([value, text]) => html`<option value="${value}"${value === query.of(choice.name) ? html` selected` : ''}>${translate(text)}</option>`)}</select>`}
+${query.of('sort') === '' ? '' : html`<input type="hidden" name="sort" value="${query.of('sort')}">`}
 <button>${translate('Search')}</button>
 </form>`
 }
@@ -86,11 +136,8 @@ export function pager(
   part: TablePage<unknown>,
   ...more: string[]
 ): Html {
-  const link = (page: number, text: Text): Html => {
-    const fields = new URLSearchParams({ page: String(page) })
-    for (const name of ['q', ...more]) if (query.of(name) !== '') fields.set(name, query.of(name))
-    return html`<a href="?${String(fields)}">${translate(text)}</a>`
-  }
+  const link = (page: number, text: Text): Html =>
+    html`<a href="${linkWith(query, { page: String(page) }, more)}">${translate(text)}</a>`
   const { page, pages, total } = part
   return html`<p class="pager">${pages === 1 ? translate('{0} in all', total) : translate('{0} in all, page {1} of {2}', total, page, pages)}
 ${page > 1 ? link(page - 1, 'Previous') : ''} ${page < pages ? link(page + 1, 'Next') : ''}</p>`

@@ -1,6 +1,7 @@
 import { html } from 'hono/html'
 import type { z } from 'zod'
 import {
+  type Html,
   PAGINATION_FIELDS,
   type Page,
   type PageQuery,
@@ -9,12 +10,13 @@ import {
   tablePageSchema,
   type View
 } from '../page.ts'
+import { orderOf, type Sorting } from '../sorting.ts'
 import type { ClusterSource } from '../source.ts'
 import type { Text } from '../texts/texts.ts'
 import { actionLink, type Column, pager, search, table } from './html.ts'
 
 /** A long list of objects that have kinds, such as topics. */
-export interface List<R> {
+export interface List<R, Totals> {
   readonly path: string
   readonly summary: string
   readonly title: Text
@@ -29,13 +31,19 @@ export interface List<R> {
   /** Action that creates an object. */
   readonly create: { readonly name: string; readonly title: Text }
   readonly row: z.ZodType<R>
-  readonly load: (source: ClusterSource, query: PageQuery) => Promise<TablePage<R>>
+  readonly load: (source: ClusterSource, query: PageQuery) => Promise<TablePage<R> & Totals>
+  readonly sorting: Sorting<never>
+  /** Figures of all rows, shown above the table. */
+  readonly totals?: {
+    readonly fields: z.ZodRawShape
+    readonly show: (totals: Totals, view: View) => Html | string
+  }
   readonly columns: (view: View) => readonly Column<R>[]
 }
 
 /** Creates the page of a list, with a search by name and kind. */
-export function listPage<R>(list: List<R>): Page {
-  const { path, summary, title, kinds, texts, create, load, columns } = list
+export function listPage<R, Totals = unknown>(list: List<R, Totals>): Page {
+  const { path, summary, title, kinds, texts, create, load, sorting, totals, columns } = list
   const kind = {
     name: 'kind',
     label: 'Kind',
@@ -46,17 +54,19 @@ export function listPage<R>(list: List<R>): Page {
     summary,
     fields: {
       ...PAGINATION_FIELDS,
-      kind: `all, or one of ${kinds.join(', ')}; default: ${texts.ofUsers.toLowerCase()}`
+      kind: `all, or one of ${kinds.join(', ')}; default: ${texts.ofUsers.toLowerCase()}`,
+      sort: `one of ${Object.keys(sorting.keys).join(', ')}, after - for descending order; default: ${sorting.byDefault}`
     },
-    response: tablePageSchema(list.row),
+    response: tablePageSchema(list.row, totals?.fields) as z.ZodType<TablePage<R> & Totals>,
     load,
     show: (part, view) => {
       const nothing = view.query.of('q').trim() === '' ? texts.none : texts.unmatched
       return {
         title: view.translate(title),
         links: html`${actionLink(view, create.name, create.title)}`,
-        body: html`${search(view, 'Search by name', kind)}
-${table(view, columns(view), part.rows, nothing)}${pager(view, part, 'kind')}`
+        body: html`${totals?.show(part, view)}${search(view, 'Search by name', kind)}
+${table(view, columns(view), part.rows, nothing, orderOf(sorting, view.query))}${pager(view, part, 'kind', 'sort', 'live')}
+<small>${view.translate('≥: a part is missing. ≈: an estimate. –: unknown.')}</small>`
       }
     }
   })

@@ -1,0 +1,154 @@
+// tier: default
+import t, { type Test } from 'tap'
+import type { Broker } from '../../src/broker/index.ts'
+import { newTopic } from '../../src/broker/metadata/topics/index.ts'
+import type { GroupRow } from '../../src/dashboard/groups/groups.ts'
+import type { TopicRow } from '../../src/dashboard/topics/topicList.ts'
+import { RequestCode, ResponseCode, response, SystemTopic } from '../../src/protocol/index.ts'
+import { eventually, platform, TestClient } from '../broker/helpers.ts'
+import { startCluster } from '../client/cluster.ts'
+import { message, send } from '../store/helpers.ts'
+import { openConsole, withoutSamples } from './console.ts'
+
+const HOUR_MS = 3_600_000
+
+/** Opens a console whose time passes only with `advance`. */
+async function open(t: Test, nameServer: string) {
+  let nowMs = platform.clock.monotonicMs()
+  const clock = { ...withoutSamples, monotonicMs: () => nowMs }
+  const client = { callTimeoutMs: HOUR_MS }
+  const console = await openConsole(t, nameServer, { client, platform: { ...platform, clock } })
+  const advance = (ms: number): void => {
+    nowMs += ms
+  }
+  /** Loads a list until the brokers have measured its rows. */
+  const rows = <R>(path: string, isMeasured: (row: R) => boolean = () => true): Promise<R[]> =>
+    eventually(async () => {
+      advance(2_000)
+      const { rows } = await console.json<{ rows: R[] }>(path)
+      return rows.length > 0 && rows.every(isMeasured) && rows
+    })
+  return { console, clock, advance, rows }
+}
+
+const hasSize = ({ bytes, isEstimate }: TopicRow): boolean => bytes !== null && !isEstimate
+const hasAge = ({ ageMs }: GroupRow): boolean => ageMs !== null
+
+/** Stores messages. Resolves to their bytes in the log. */
+async function fill({ store, topics }: Broker, topic: string, count: number, length = 10) {
+  await topics.ensure(newTopic(topic, 1))
+  const input = message(topic, 0, 'x'.repeat(length))
+  const sent = await Promise.all(Array.from({ length: count }, () => send(store, input)))
+  return count * (await store.lookups.messageAt(sent[0]!.physicalOffset))!.length
+}
+
+async function commit({ groups, store }: Broker, group: string, topic: string, offset: number) {
+  await groups.ensure(group)
+  await store.execute({ type: 'commitOffsets', offsets: [{ group, topic, queueId: 0, offset }] })
+}
+
+t.test('the lists show sizes, lags and ages, sort all rows, and read no messages', async t => {
+  const cluster = await startCluster(t, 1)
+  const broker = await cluster.settled()
+  const { store, topics } = broker
+  const beforeMs = store.storeClock.wallMs()
+  let bytes = await fill(broker, 'Orders', 10)
+  const afterMs = store.storeClock.wallMs()
+  await store.execute({ type: 'beginEpoch', firstOffset: 2e14, timeMs: Date.now() })
+  bytes += await fill(broker, 'Orders', 5, 100)
+  await topics.ensure({ ...newTopic('A0', 1), attributes: { 'reserve.time': '5' } })
+  const videoBytes = await fill(broker, 'Videos', 3, 800_000)
+  await fill(broker, '%DLQ%slow', 2)
+  await Promise.all(Array.from({ length: 60 }, (_, i) => topics.ensure(newTopic(`A${i}`, 1))))
+  await commit(broker, 'slow', 'Orders', 1)
+  await commit(broker, 'fast', 'Orders', 9)
+  const { console, rows } = await open(t, cluster.nameServer)
+  // The brokers' status caches the time of the log's first message.
+  await store.lookups.earliestLogTime()
+  const { log } = store.raft
+  const cached = t.intercept(log, 'cachedPosition', { value: log.committedPosition })
+  const reads = (['peek', 'read', 'readSpans', 'readEntries'] as const).map(name =>
+    t.capture(log, name, log[name])
+  )
+  const countReads = (): number => reads.flatMap(calls => calls()).length
+
+  t.match(await rows('/topics', hasSize), [
+    { name: 'Videos', bytes: videoBytes, messages: 3, lag: null },
+    { name: 'Orders', bytes, messages: 15, lag: 14, lagGroup: 'slow', retentionMs: 72 * HOUR_MS },
+    { name: 'A0', bytes: 0, messages: 0, isPartial: false, retentionMs: 5 * HOUR_MS }
+  ])
+  const youngestMs = store.storeClock.wallMs() - afterMs
+  const groups = await rows('/groups', hasAge)
+  t.match(groups, [
+    { name: 'slow', lag: 14, outlook: 'notCatchingUp', caughtUpInMs: null },
+    { name: 'fast', lag: 6 }
+  ])
+  const ageMs = groups[0]!.ageMs!
+  t.ok(ageMs >= youngestMs - 2 && ageMs <= store.storeClock.wallMs() - beforeMs + 2)
+  t.equal(countReads(), 0)
+  await store.lookups.messageAt((await store.lookups.unit('Orders', 0, 0))!.physicalOffset)
+  t.ok(countReads() > 0, 'a read is counted')
+  cached.restore()
+
+  for (const sort of ['-messages', 'lag', '-lag'])
+    t.match(await rows(`/topics?sort=${sort}`), [{ name: 'Orders' }], sort)
+  t.match(await rows('/topics?sort=constructor'), [{ name: 'Videos' }])
+  t.match(await rows('/groups?sort=lag'), [{ name: 'fast' }])
+  const page = await console.text('/topics?sort=name&q=A')
+  t.match(page, 'aria-sort="ascending"><a href="?sort=-name&amp;q=A"')
+  t.match(page, 'href="?page=2&amp;q=A&amp;sort=name"')
+  t.match(page, 'name="sort" value="name"')
+  t.match(page, /dead letters: \d+ B/, 'the totals include the topics that are not listed')
+  t.match(await console.text('/topics?kind=dead+letters'), 'until resolved')
+
+  const client = new TestClient(t, broker.address)
+  await client.send('Orders', 'later', { props: { TIMER_DELAY_SEC: '3600' } })
+  t.match(await rows('/topics?kind=system', hasSize), [{ name: SystemTopic.TIMER, messages: 1 }])
+})
+
+t.test('figures are summed over broker groups, and marked if one is old or down', async t => {
+  const cluster = await startCluster(t, 1)
+  const second = await startCluster(t, 1, { namesrvAddr: cluster.nameServer, brokerName: 'c' })
+  const first = await cluster.settled()
+  const other = await second.settled()
+  let bytes = 0
+  for (const broker of [first, other]) {
+    bytes = await fill(broker, 'Orders', 100)
+    await commit(broker, 'G', 'Orders', 0)
+  }
+  await fill(other, 'Remote', 1)
+  const { console, clock, advance, rows } = await open(t, cluster.nameServer)
+  t.match(await rows<TopicRow>('/topics', row => hasSize(row) && !row.isPartial), [
+    { bytes: 2 * bytes, messages: 200, lag: 200 }
+  ])
+
+  other.server.handle(RequestCode.GET_OVERVIEW, () =>
+    response(ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
+  )
+  t.match(await rows('/topics'), [
+    { bytes, messages: 100, isPartial: true, lag: 200, isLagPartial: false },
+    { name: 'Remote', bytes: null, messages: null, retentionMs: null }
+  ])
+  advance(HOUR_MS)
+  t.match(await rows('/groups'), [{ lag: 200, mayBeOlder: true, outlook: 'unknown' }])
+  for (const broker of [first, other]) await commit(broker, 'G', 'Orders', 20)
+  advance(58_000)
+  t.match(await rows('/groups'), [{ lag: 160, outlook: 'catchingUp' }])
+  t.match(await console.text('/groups'), '≈ 4 min')
+  advance(60_000)
+  t.match(await console.text('/groups/G'), 'not catching up')
+
+  other.server.handle(RequestCode.GET_OPEN_MESSAGES, () => null)
+  advance(2_000)
+  t.match(await console.text('/groups'), 'not catching up', 'without waiting for the retries')
+
+  other.server.handle(RequestCode.GET_BROKER_RUNTIME_INFO, () => null)
+  t.match(await rows('/groups'), [{ lag: 80, isPartial: true, outlook: 'unknown' }])
+  // No timeout ends from here on, so a page that waited for that member would never appear.
+  clock.after = () => ({ cancel() {} })
+  t.match(await console.text('/topics'), /≥ 100<.*≥ 80</s)
+
+  for (const code of [RequestCode.GET_OVERVIEW, RequestCode.GET_BROKER_CONSUME_STATS])
+    first.server.handle(code, () => response(ResponseCode.NO_PERMISSION))
+  t.match(await rows('/topics'), [{ name: 'Orders', bytes: null, lag: null }])
+})
