@@ -163,107 +163,24 @@ export interface MessageTrace {
 export function readTraces(body: string, messageId: string, bornHost: string): MessageTrace[] {
   const clientAddress = bornHost.slice(0, bornHost.lastIndexOf(':'))
   const traces: MessageTrace[] = []
-  for (const record of readTraceRecords(body)) {
-    const { type, timeMs, costMs, success } = record
-    if (record.messageId !== messageId || (type !== 'Pub' && type !== 'SubAfter')) continue
-    const kind = type === 'Pub' ? 'sent' : 'consumed'
-    traces.push({ kind, group: record.group, clientAddress, timeMs, costMs, success })
+  for (const text of body.split(RECORD_END)) {
+    const fields = text.split(FIELD_END)
+    const at = fields[0] === 'Pub' ? PUB : fields[0] === 'SubAfter' ? SUB_AFTER : null
+    if (at === null || fields[at.messageId] !== messageId) continue
+    // Clients before 4.8 write no offset id before `success`.
+    if (at === PUB && fields.length <= PUB.success) fields.splice(PUB.success - 1, 0, '')
+    traces.push({
+      kind: at === PUB ? 'sent' : 'consumed',
+      group: fields[at.group] ?? '',
+      clientAddress,
+      timeMs: Number(fields[at.timeMs] || 0),
+      costMs: Number(fields[at.costMs] || -1),
+      success: fields[at.success] === 'true'
+    })
   }
   return traces
 }
 
-/** A record as a client wrote it. Texts are empty if a kind or an older client lacks them. */
-export interface TraceRecord {
-  readonly type: 'Pub' | 'SubBefore' | 'SubAfter' | 'EndTransaction'
-  /** ms since 1970; 0 from clients before 4.9. */
-  readonly timeMs: number
-  readonly group: string
-  /** Identifies the records before and after the same listener call. */
-  readonly requestId: string
-  readonly topic: string
-  readonly messageId: string
-  readonly tags: string
-  readonly keys: string
-  readonly storeHost: string
-  /** -1 if there is none. */
-  readonly costMs: number
-  /** One of `TraceMessageKind`; -1 if there is none. */
-  readonly kind: number
-  readonly offsetMessageId: string
-  readonly success: boolean
-  readonly retryTimes: number
-  readonly transactionId: string
-  /** Verdict on a transaction, such as `COMMIT_MESSAGE`. */
-  readonly verdict: string
-  readonly fromCheck: boolean
-}
-
-/** Position of each field by type of record. */
-const FIELDS: Readonly<
-  Record<TraceRecord['type'], Readonly<Partial<Record<keyof TraceRecord, number>>>>
-> = {
-  Pub: {
-    timeMs: 1,
-    group: 3,
-    topic: 4,
-    messageId: 5,
-    tags: 6,
-    keys: 7,
-    storeHost: 8,
-    costMs: 10,
-    kind: 11,
-    offsetMessageId: 12,
-    success: 13
-  },
-  SubBefore: { timeMs: 1, group: 3, requestId: 4, messageId: 5, retryTimes: 6, keys: 7 },
-  SubAfter: { requestId: 1, messageId: 2, costMs: 3, success: 4, keys: 5, timeMs: 7, group: 8 },
-  EndTransaction: {
-    timeMs: 1,
-    group: 3,
-    topic: 4,
-    messageId: 5,
-    tags: 6,
-    keys: 7,
-    storeHost: 8,
-    kind: 9,
-    transactionId: 10,
-    verdict: 11,
-    fromCheck: 12
-  }
-}
-/** Fields of a Pub record by clients before 4.8, which write no offset id before `success`. */
-const OLD_PUB_FIELDS = 13
-
-/** Reads the records of a message of the trace topic. Unknown ones are left out. */
-export function readTraceRecords(body: string): TraceRecord[] {
-  return body.split(RECORD_END).flatMap(text => {
-    const fields = text.split(FIELD_END)
-    const type = fields[0] as TraceRecord['type']
-    if (!Object.hasOwn(FIELDS, type)) return []
-    if (type === 'Pub' && fields.length <= OLD_PUB_FIELDS) fields.splice(12, 0, '')
-    const field = (name: keyof TraceRecord): string => fields[FIELDS[type][name] ?? -1] ?? ''
-    const number = (name: keyof TraceRecord, otherwise: number): number =>
-      field(name) === '' ? otherwise : Number(field(name))
-    return [
-      {
-        type,
-        timeMs: number('timeMs', 0),
-        group: field('group'),
-        requestId: field('requestId'),
-        topic: field('topic'),
-        messageId: field('messageId'),
-        tags: field('tags'),
-        keys: field('keys'),
-        storeHost: field('storeHost'),
-        costMs: number('costMs', -1),
-        kind: number('kind', -1),
-        offsetMessageId: field('offsetMessageId'),
-        success: FIELDS[type].success === undefined || field('success') === 'true',
-        retryTimes: number('retryTimes', 0),
-        transactionId: field('transactionId'),
-        verdict: field('verdict'),
-        fromCheck: field('fromCheck') === 'true'
-      }
-    ]
-  })
-}
+/** Positions of the fields in these two types of records. */
+const PUB = { timeMs: 1, group: 3, messageId: 5, costMs: 10, success: 13 }
+const SUB_AFTER = { messageId: 2, costMs: 3, success: 4, timeMs: 7, group: 8 }

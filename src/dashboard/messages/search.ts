@@ -23,15 +23,8 @@ const WINDOW_MAX = 8_192
 /** Messages that are read for one step back in time. */
 const STEP = 64
 
-export interface Limits {
-  /** Number of matches after which a search ends; it may return a few more. */
-  readonly count: number
-  /** Time after which it ends, ms. */
-  readonly ms: number
-}
-
 /** Limits of one page. After the time limit, the viewer decides whether to continue. */
-const PAGE: Limits = { count: 64, ms: 2_000 }
+const PAGE = { count: 64, ms: 2_000 }
 
 export const messageRow = z.object({
   id: z.string().describe("the broker's message id"),
@@ -170,11 +163,10 @@ export async function searchBackwards<T>(
   source: ClusterSource,
   topic: string,
   query: PageQuery,
-  take: TakeValue<T>,
-  limits = PAGE
+  take: TakeValue<T>
 ): Promise<Found<T> | null> {
   const reader = source.schemas.reader()
-  const untilMs = source.clock.monotonicMs() + limits.ms
+  const untilMs = source.clock.monotonicMs() + PAGE.ms
   const values: T[] = []
   let olderMs: number | null = null
   for await (const part of scanBackwards(source, topic, query, { take, reader })) {
@@ -182,7 +174,7 @@ export async function searchBackwards<T>(
     values.push(...part.values)
     olderMs = part.olderMs
     const isLate = reader.isExhausted || source.clock.monotonicMs() >= untilMs
-    if (values.length >= limits.count || isLate) break
+    if (values.length >= PAGE.count || isLate) break
   }
   return { values, olderMs }
 }
