@@ -11,7 +11,7 @@ import { apiPathOf } from './access/rules.ts'
 import type { Env, Viewers } from './access/viewers.ts'
 import { ActionPages } from './actionPages.ts'
 import type { Assets } from './assets.ts'
-import { BusyError, NotFoundError, TextError } from './errors.ts'
+import { BusyError, isDenial, NotFoundError, TextError } from './errors.ts'
 import { openApiOf } from './openApi.ts'
 import type { Data } from './page.ts'
 import { ACTIONS, DOWNLOADS, MORE_DATA, PAGES } from './pages.ts'
@@ -205,13 +205,12 @@ function serveErrors(app: Hono<Env>, responder: Responder, logger: Logger): void
     // RocketMQ's remarks end with a link to its FAQ.
     const reason = reasonOf(error).split('\n')[0]!
     logger.warn('LMQ8102: Page failed', { path: context.req.path, reason })
-    if (responder.isApi(context)) return context.json({ error: reason }, 502)
-    const title = translator(context.get('language') ?? 'en')('Page unavailable')
-    return responder.send(
-      context,
-      { title, body: html`<p class="bad">${reason}</p>` },
-      { status: 502 }
+    const status = isDenial(error) ? 403 : 502
+    if (responder.isApi(context)) return context.json({ error: reason }, status)
+    const title = translator(context.get('language') ?? 'en')(
+      status === 403 ? 'Permission denied' : 'Page unavailable'
     )
+    return responder.send(context, { title, body: html`<p class="bad">${reason}</p>` }, { status })
   })
 }
 

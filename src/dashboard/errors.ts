@@ -1,3 +1,5 @@
+import { isRejection } from '../client/index.ts'
+import { ResponseCode } from '../protocol/index.ts'
 import { type Text, translator } from './texts/texts.ts'
 
 /** A rejection that is shown in the viewer's language. The message is English. */
@@ -21,4 +23,10 @@ export class NotFoundError extends TextError {
 /** Too many requests are already waiting: 429. */
 export class BusyError extends TextError {
   override readonly name = 'BusyError'
+}
+
+/** Returns whether a server's denial has caused the error: 403. */
+export function isDenial(error: unknown): boolean {
+  if (isRejection(error, ResponseCode.NO_PERMISSION)) return true
+  return error instanceof Error && isDenial(error.cause)
 }

@@ -128,10 +128,12 @@ export class Runner {
       if (!transcript.firstResults.has(command)) transcript.firstResults.set(command, result)
       transcript.summary += text
     }
-    const status = await runCommand(command, argv, io, { onResult }).catch(
-      error => void problems.push(reasonOf(error))
-    )
-    if (status !== 0) throw new CommandFailedError(problems.join('').trim())
+    let cause: unknown
+    const status = await runCommand(command, argv, io, { onResult }).catch((error: unknown) => {
+      cause = error
+      problems.push(reasonOf(error))
+    })
+    if (status !== 0) throw new CommandFailedError(problems.join('').trim(), { cause })
   }
 
   /** Returns what the command receives. */

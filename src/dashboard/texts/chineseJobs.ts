@@ -10,6 +10,7 @@ export const CHINESE_JOBS = {
   '{0} is jammed: it has consumers and a lag of {1}, but makes no progress':
     '消费组 {0} 已停滞：有在线的消费者，堆积 {1} 条，但没有进展',
   Jobs: '任务',
+  'Permission denied': '没有权限',
   'Jobs of {0} in {1}': '消费组 {0} 在主题 {1} 中的任务',
   Running: '运行中',
   Delayed: '延迟中',
