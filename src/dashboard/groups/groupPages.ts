@@ -117,9 +117,10 @@ function lagText({ lag, isPartial, model }: Group | GroupRow): string {
   return model === 'BROADCASTING' ? UNKNOWN : atLeast(number(lag), isPartial)
 }
 
-/** A pop moves the offsets, so the lag omits the messages that run or wait for their redelivery. */
-function withPopped(lag: string, { popped }: OutstandingCounts, { translate }: View): Html {
-  return html`${lag}${popped > 0 ? html` <small>${translate('and {0} not acknowledged', popped)}</small>` : ''}`
+function withPopped(text: string, { lag, popped }: Group | GroupRow, { translate }: View): Html {
+  // The two figures are not taken at the same moment.
+  const part = Math.min(lag, popped)
+  return html`${text}${part > 0 ? html` <small>${translate('including {0} in flight', part)}</small>` : ''}`
 }
 
 function retriesText({ retries, mayHaveMore }: OutstandingCounts): Html | string {
@@ -173,7 +174,7 @@ function consumption(
 function groupBody(group: Group, view: View): Html {
   const { translate, to } = view
   // The group's own retry topics come last: `%` would sort them first.
-  const lags = lagsOf(group)
+  const lags = new Map(group.topics.map(({ topic, lag }) => [topic, lag]))
   const topics = [...lags.keys()].sort(
     (a, b) => Number(isGroupTopic(a)) - Number(isGroupTopic(b)) || lags.get(b)! - lags.get(a)!
   )
@@ -286,14 +287,6 @@ function stuckKeys(keys: Keys, view: View): Html {
   return html`<h2>${translate('Keys in {0}', keys.topic)}</h2>
 <p><a href="${to(keysPath(keys))}">${translate('{0} pending, {1} stuck', keys.keys, keys.stuckKeys)}</a>. ${translate('Oldest message')}: ${time(keys.oldestTimestamp)}</p>
 ${stuck.length === 0 ? '' : keyTable(view, keys, stuck)}`
-}
-
-/** Returns the group's lag by topic. */
-function lagsOf({ queues, keyed }: Group): Map<string, number> {
-  const lags = new Map<string, number>()
-  for (const { topic, lag } of queues) lags.set(topic, (lags.get(topic) ?? 0) + lag)
-  for (const { topic, lag } of keyed) lags.set(topic, lag)
-  return lags
 }
 
 function yesOrNo(flag: boolean, { translate }: View): string {

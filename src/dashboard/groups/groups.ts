@@ -10,13 +10,13 @@ import {
 import { isGroupTopic, isSystemGroup, ResponseCode } from '../../protocol/index.ts'
 import { softwareOf, versionOf } from '../clients/software.ts'
 import { NotFoundError } from '../errors.ts'
-import { lagOf } from '../overview.ts'
 import { matchesSearch, type PageQuery, paginate, type TablePage } from '../page.ts'
 import { type Sorting, sortRows } from '../sorting.ts'
 import type { ClusterSource } from '../source.ts'
 import { backlogsOf, type GroupBacklog, NO_OUTLOOK, outlookFields, outlookOf } from './backlogs.ts'
 import { countJobs, jobsOfTopic } from './jobCounts.ts'
 import { findKeys, keysResponse } from './keys.ts'
+import { lagsAt } from './lags.ts'
 import {
   type OutstandingCounts,
   outstandingFields,
@@ -188,7 +188,8 @@ const groupLocation = z.object({
 export const groupResponse = z.object({
   name: z.string(),
   kind: z.enum(GROUP_KINDS),
-  lag: z.int(),
+  lag: z.int().describe('messages that wait or are being processed'),
+  topics: z.array(z.object({ topic: z.string(), lag: z.int() })),
   ...outstandingFields,
   jobs: z
     .array(jobsOfTopic)
@@ -248,9 +249,12 @@ export async function loadGroup(
   const topics = [...new Set(queues.map(({ topic }) => topic))]
   const found = await Promise.all(topics.map(topic => findKeys(source, name, topic)))
   const keyed = found.filter(keys => keys !== null)
+  const lags = new Map<string, number>()
+  for (const location of await source.locations())
+    for (const [topic, lag] of await lagsAt(source, location, name, offsets))
+      lags.set(topic, lag + (lags.get(topic) ?? 0))
   // The offset stays at the oldest unacknowledged message even when other keys have advanced.
-  const byQueue = offsets.filter(([queue]) => keyed.every(({ topic }) => topic !== queue.topic))
-  const lag = keyed.reduce((sum, keys) => sum + keys.lag, lagOf(byQueue))
+  for (const { topic, lag } of keyed) lags.set(topic, lag)
   const { nextIds, ...open } = (await outstandingOf(source))(name)
   const parents = configs.flatMap(({ config }) => config.attributes.get('lite.bind.topic') ?? [])
   const consumed = new Set([...topics, ...(connection?.subscriptionTable.keys() ?? []), ...parents])
@@ -258,8 +262,6 @@ export async function loadGroup(
   const { silent, leaderless } = await source.unhealthy()
   // A count would wait for a leader, and the page must also show an unhealthy cluster.
   const isCounted = silent.length + leaderless.length === 0 && Number(query.of('page')) <= 1
-  const lags = new Map<string, number>()
-  for (const each of queues) lags.set(each.topic, each.lag + (lags.get(each.topic) ?? 0))
   const counted = isCounted ? [...consumed] : []
   counted.sort((a, b) => (lags.get(b) ?? 0) - (lags.get(a) ?? 0))
   const jobs = await countJobs(
@@ -278,7 +280,8 @@ export async function loadGroup(
   return {
     name,
     kind: kindOf(name, configs[0]?.config),
-    lag,
+    lag: [...lags.values()].reduce((sum, lag) => sum + lag, 0),
+    topics: Array.from(lags, ([topic, lag]) => ({ topic, lag })),
     ...open,
     jobs,
     retryLimits: [...owners.retries].sort((a, b) => a - b),

@@ -1,7 +1,4 @@
-/**
- * Messages that a group's lag does not include: its offsets have passed them, but they are not yet
- * consumed.
- */
+/** A group's messages that were delivered, but are not consumed yet. */
 import { z } from 'zod'
 import { withUptimeTimeout } from '../../platform/index.ts'
 import { MessageProperty, RETRY_REASON } from '../../protocol/index.ts'
@@ -18,7 +15,7 @@ export const outstandingFields = {
     .nullable()
     .describe('unresolved dead letters and held keys; `dead` of `mq.counts`. Null if unknown'),
   mayHaveMore: z.boolean().describe('whether a broker has not counted all retries'),
-  popped: z.int().describe('messages that were popped and not acknowledged; not part of the lag'),
+  popped: z.int().describe('messages that were popped and not acknowledged; part of the lag'),
   isPopping: z.boolean().describe('whether it pops, with or without registered members')
 }
 export type OutstandingCounts = z.output<z.ZodObject<typeof outstandingFields>>

@@ -13,7 +13,7 @@ export const CHINESE_STATES = {
   // Groups
   'Waiting retries': '等待重试',
   'Next retries': '即将进行的重试',
-  'and {0} not acknowledged': '另有 {0} 条未确认',
+  'including {0} in flight': '其中 {0} 条处理中',
   pop: 'POP',
   'The group pops without registered members, as through the JMS or MQTT gateway.':
     '该消费组以 POP 方式消费且没有注册的消费者，例如通过 JMS 或 MQTT 网关消费。',

@@ -2,7 +2,7 @@ import { z } from 'zod'
 import { compareText, isRejection, type TopicConfig, type TopicRoute } from '../../client/index.ts'
 import { ResponseCode } from '../../protocol/index.ts'
 import { NotFoundError } from '../errors.ts'
-import { lagOf } from '../overview.ts'
+import { lagsAt } from '../groups/lags.ts'
 import type { PageQuery } from '../page.ts'
 import { schema } from '../schemas/schemas.ts'
 import type { ClusterSource } from '../source.ts'
@@ -43,7 +43,8 @@ export async function loadTopic(source: ClusterSource, query: PageQuery): Promis
   const queues: Topic['queues'] = []
   const lags = new Map<string, number>()
   const configs = await topicConfigs(source, name)
-  for (const { address } of configs) {
+  for (const location of configs) {
+    const { address } = location
     const { offsetTable } = await admin.topics.stats(address, name)
     for (const [
       { brokerName, queueId },
@@ -58,8 +59,10 @@ export async function loadTopic(source: ClusterSource, query: PageQuery): Promis
       })
     const groups = await admin.topics.consumerGroups(address, name)
     const stats = groups.map(group => admin.offsets.consumeStats(address, group, name))
-    for (const [i, { offsetTable }] of (await Promise.all(stats)).entries())
-      lags.set(groups[i]!, (lags.get(groups[i]!) ?? 0) + lagOf(offsetTable))
+    for (const [i, { offsetTable }] of (await Promise.all(stats)).entries()) {
+      const lag = (await lagsAt(source, location, groups[i]!, offsetTable)).get(name) ?? 0
+      lags.set(groups[i]!, lag + (lags.get(groups[i]!) ?? 0))
+    }
   }
   queues.sort((a, b) => compareText(a.broker, b.broker) || a.queueId - b.queueId)
   const config = configs[0]?.config
