@@ -1,5 +1,7 @@
 // tier: thorough (a cluster with workers)
 import t from 'tap'
+import { modeOf } from '../../src/dashboard/groups/modes.ts'
+import { LanguageCode } from '../../src/protocol/index.ts'
 import { eventually } from '../broker/helpers.ts'
 import { PopClient } from '../broker/popClient.ts'
 import { HOUR_MS, newGate, startFixture } from '../client/mq/fixture.ts'
@@ -37,6 +39,21 @@ t.test('a worker with 5 waiting and 3 running jobs, and finished ones between th
         t.match(await console.text(path), `>${lag} <small>including ${running} in flight<`, path)
       t.match(await console.json(`/topics/${topic}`), { groups: [{ name, lag }] })
     }
+  })
+
+  await t.test('it is shown as a worker that shares the queues', async t => {
+    t.match(await console.json('/groups?q=billing'), { rows: [{ mode: 'worker', isLeased: true }] })
+    t.match(await console.text('/groups/billing'), /<dd>worker<.*"Queues"><div>shared</s)
+    t.match(await console.json('/groups/G'), { mode: 'pop' })
+    const worker = await admin.topics.consumerConnection(broker!, 'billing')
+    const modeWith = (member: object, isPopping: boolean) =>
+      modeOf(
+        { ...worker, connectionSet: [{ ...worker.connectionSet[0]!, ...member }] },
+        { isPopping, isLeased: false }
+      )
+    t.equal(modeWith({ userAgent: 'ledgermq-proxy/1' }, true), 'gRPC push')
+    t.equal(modeWith({ language: LanguageCode.JAVA }, true), 'pop')
+    t.equal(modeWith({}, false), 'push')
   })
   gate.open()
 })

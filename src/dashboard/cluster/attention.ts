@@ -2,7 +2,7 @@
 import { html } from 'hono/html'
 import { z } from 'zod'
 import { withUptimeTimeout } from '../../platform/index.ts'
-import { membersOf, progressOf } from '../groups/groups.ts'
+import { connections, progressOf } from '../groups/groups.ts'
 import { keysPath } from '../groups/keys.ts'
 import { outstandingOf } from '../groups/open.ts'
 import { isGrowing, isJammed } from '../history/catchUp.ts'
@@ -110,7 +110,9 @@ async function laggingOf(source: ClusterSource, findings: Finding[]): Promise<vo
     .catch(() => null)
   const open = await outstandingOf(source)
   const checks = lagging.map(async ({ name: subject, lag: count }, at) => {
-    const isIdle = !open(subject).isPopping && (await membersOf(source, subject)).members === 0
+    const isIdle =
+      !open(subject).isPopping &&
+      (await connections(source, await source.brokers(), subject)).length === 0
     const [lags = [], reads = []] = curves?.series.slice(2 * at) ?? []
     const add = (kind: Finding['kind']) => findings.push({ kind, subject, detail: '', count })
     if (isIdle) add('noConsumer')

@@ -34,6 +34,7 @@ import {
 } from './groups.ts'
 import { jobCountTable, jobsPath } from './jobCounts.ts'
 import { type Keys, keysPath, keyTable } from './keys.ts'
+import { sharesQueues } from './modes.ts'
 import type { OutstandingCounts } from './open.ts'
 
 export const GROUP_PAGES = [
@@ -57,7 +58,7 @@ export const GROUP_PAGES = [
       {
         title: 'Members',
         sort: 'members',
-        of: ({ members, isPopping }) => (members === 0 && isPopping ? UNKNOWN : number(members)),
+        of: ({ members, mode }) => (members === 0 && mode === 'pop' ? UNKNOWN : number(members)),
         isNumber: true
       },
       { title: 'Lag', sort: 'lag', of: row => withPopped(lagText(row), row, view), isNumber: true },
@@ -158,17 +159,11 @@ ${table(
 )}`
 }
 
-function consumption(
-  { type, model, isPopping }: Pick<Group, 'type' | 'model' | 'isPopping'>,
-  { translate }: View
-): string {
-  if (type === null) return isPopping ? translate('pop') : UNKNOWN
-  const how = type === 'CONSUME_PASSIVELY' ? translate('push') : translate('pull')
-  return translate(
-    '{0}, {1}',
-    how,
-    model === 'BROADCASTING' ? translate('broadcasting') : translate('clustering')
-  )
+function consumption({ mode, model }: Group | GroupRow, { translate }: View): string {
+  if (mode === null) return UNKNOWN
+  if (sharesQueues(mode)) return translate(mode)
+  const spread = translate(model === 'BROADCASTING' ? 'broadcasting' : 'clustering')
+  return translate('{0}, {1}', translate(mode), spread)
 }
 
 function groupBody(group: Group, view: View): Html {
@@ -182,6 +177,7 @@ function groupBody(group: Group, view: View): Html {
   const all = new Set([...topics, ...group.subscriptions.map(({ topic }) => topic)])
   const part = paginate([...all], view.query)
   const isShown = ({ topic }: { topic: string }): boolean => part.rows.includes(topic)
+  const unassigned = sharesQueues(group.mode) ? translate('shared') : UNKNOWN
   const client = (id: string): Html =>
     html`<a href="${to(`/groups/${encodeURIComponent(group.name)}/clients/${encodeURIComponent(id)}`)}">${id}</a>`
   return html`${definitionList([
@@ -192,9 +188,7 @@ function groupBody(group: Group, view: View): Html {
     [translate('Retry limit'), retryLimit(group, view)],
     [
       translate('Consumption'),
-      group.type === null && !group.isPopping
-        ? translate('no members connected')
-        : consumption(group, view)
+      group.mode === null ? translate('no members connected') : consumption(group, view)
     ]
   ])}
 ${jobCountTable(group.name, group.jobs, view)}
@@ -221,23 +215,28 @@ ${table(
   view,
   [
     { title: 'Client', of: ({ clientId }) => client(clientId) },
-    { title: 'Queues', of: ({ queues }) => number(queues), isNumber: true },
+    {
+      title: 'Queues',
+      of: ({ queues }) => (queues === null ? unassigned : number(queues)),
+      isNumber: true
+    },
     { title: 'Address', of: ({ address }) => address },
     { title: 'Language', of: ({ language }) => language },
     { title: 'Version', of: ({ version }) => version || UNKNOWN }
   ],
   group.members,
-  group.isPopping
+  group.mode === 'pop'
     ? 'The group pops without registered members, as through the JMS or MQTT gateway.'
     : 'No members connected.'
 )}
 <h2>${translate('Queues')}</h2>
+${group.isLeased && group.popped > 0 ? html`<p>${translate('The offset of workers is their oldest unfinished job, so these figures include the finished jobs after it.')}</p>` : ''}
 ${table(
   view,
   [
     { title: 'Topic', of: ({ topic }) => topicLink(view, topic) },
     { title: 'Queue', of: ({ broker, queueId }) => noWrap(`${broker} ${queueId}`) },
-    { title: 'Client', of: ({ client: id }) => (id === '' ? UNKNOWN : client(id)) },
+    { title: 'Client', of: ({ client: id }) => (id === '' ? unassigned : client(id)) },
     { title: 'Max offset', of: ({ brokerOffset }) => number(brokerOffset), isNumber: true },
     {
       title: 'Consumer offset',
@@ -309,7 +308,7 @@ ${table(
     { title: 'Last consumed', of: ({ consumedMs }) => time(consumedMs) }
   ],
   queues,
-  'The client has no queue.'
+  'The client owns no queue. Workers and POP consumers share all queues.'
 )}
 <h2>${translate('Rates')}</h2>
 ${table(

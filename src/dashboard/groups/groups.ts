@@ -17,6 +17,7 @@ import { backlogsOf, type GroupBacklog, NO_OUTLOOK, outlookFields, outlookOf } f
 import { countJobs, jobsOfTopic } from './jobCounts.ts'
 import { findKeys, keysResponse } from './keys.ts'
 import { lagsAt } from './lags.ts'
+import { MODES, modeOf, sharesQueues } from './modes.ts'
 import {
   type OutstandingCounts,
   outstandingFields,
@@ -30,6 +31,7 @@ export const GROUP_KINDS = ['normal', 'FIFO', 'system'] as const
 type GroupKind = (typeof GROUP_KINDS)[number]
 
 const consumption = {
+  mode: z.enum(MODES).nullable().describe('how it receives messages; null without members'),
   type: z.string().nullable().describe('CONSUME_PASSIVELY or CONSUME_ACTIVELY; null if unknown'),
   model: z.string().nullable().describe('CLUSTERING or BROADCASTING; null if unknown')
 }
@@ -52,7 +54,6 @@ export type Progress = Pick<GroupRow, 'name' | 'kind'> & GroupBacklog
 
 /** Time after which the page appears without retries, which brokers may first have to read, ms. */
 const RETRIES_WAIT_MS = 600
-const NO_MEMBERS = { members: 0, type: null, model: null, version: '' }
 
 export const GROUP_SORTING: Sorting<Progress & { open: OutstandingCounts }> = {
   keys: {
@@ -85,7 +86,9 @@ export async function loadGroups(
   all.sort((a, b) => b.lag - a.lag || b.open.retries - a.open.retries)
   const part = paginate(sortRows(all, GROUP_SORTING, query), query)
   const rows = part.rows.map(async ({ open: { nextIds: _, ...counts }, outlook, ...row }) => {
-    const members = row.members === 0 ? NO_MEMBERS : await membersOf(source, row.name)
+    const [connection] =
+      row.members === 0 ? [] : await connections(source, await source.brokers(), row.name)
+    const members = membersOf(connection, counts)
     const known = members.model === 'BROADCASTING' ? NO_OUTLOOK : outlook
     return { ...row, ...counts, ...members, ...known }
   })
@@ -111,15 +114,14 @@ export async function progressOf(source: ClusterSource, query: PageQuery): Promi
   return [...found.values()].sort((a, b) => b.lag - a.lag || compareText(a.name, b.name))
 }
 
-/** Queries the brokers for a group's members. */
-export async function membersOf(
-  source: ClusterSource,
-  group: string
-): Promise<Pick<GroupRow, 'members' | 'type' | 'model' | 'version'>> {
-  const [connection] = await connections(source, await source.brokers(), group)
+function membersOf(
+  connection: ConsumerConnection | undefined,
+  open: OutstandingCounts
+): Pick<GroupRow, 'members' | 'mode' | 'type' | 'model' | 'version'> {
   const members = connection?.connectionSet ?? []
   return {
     members: members.length,
+    mode: modeOf(connection, open),
     type: connection?.consumeType ?? null,
     model: connection?.messageModel ?? null,
     version: [...new Set(members.map(versionOf))].join(', ')
@@ -207,7 +209,7 @@ export const groupResponse = z.object({
       address: z.string(),
       language: z.string(),
       version: z.string(),
-      queues: z.int().describe('queues that the client has')
+      queues: z.int().nullable().describe('queues that it owns; null if shared or unknown')
     })
   ),
   subscriptions: z.array(
@@ -256,6 +258,7 @@ export async function loadGroup(
   // The offset stays at the oldest unacknowledged message even when other keys have advanced.
   for (const { topic, lag } of keyed) lags.set(topic, lag)
   const { nextIds, ...open } = (await outstandingOf(source))(name)
+  const mode = modeOf(connection, open)
   const parents = configs.flatMap(({ config }) => config.attributes.get('lite.bind.topic') ?? [])
   const consumed = new Set([...topics, ...(connection?.subscriptionTable.keys() ?? []), ...parents])
   const reported = members.map(({ clientId }) => owners.properties.get(clientId) ?? null)
@@ -270,7 +273,7 @@ export async function loadGroup(
     only === undefined ? counted.filter(topic => !isGroupTopic(topic)) : [only],
     topic => ({
       mayConsume: configs.every(({ config }) => config.consumeEnable),
-      isConnected: members.length > 0 || open.isPopping,
+      isConnected: mode !== null,
       isOrdered:
         keyed.some(keys => keys.topic === topic) ||
         reported.some(each => each?.get('PROP_CONSUMEORDERLY') === 'true'),
@@ -284,6 +287,7 @@ export async function loadGroup(
     topics: Array.from(lags, ([topic, lag]) => ({ topic, lag })),
     ...open,
     jobs,
+    mode,
     retryLimits: [...owners.retries].sort((a, b) => a - b),
     nextRetries: await retriesOf(source, nextIds),
     ...(connection?.messageModel === 'BROADCASTING' ? NO_OUTLOOK : await outlookOf(source, name)),
@@ -304,7 +308,7 @@ export async function loadGroup(
       clientId,
       address: clientAddr,
       ...softwareOf(client),
-      queues: owners.count(clientId)
+      queues: sharesQueues(mode) || !owners.properties.has(clientId) ? null : owners.count(clientId)
     })),
     subscriptions: [...(connection?.subscriptionTable.values() ?? [])].map(
       ({ topic, subString, expressionType }) => ({

@@ -16,6 +16,7 @@ export const outstandingFields = {
     .describe('unresolved dead letters and held keys; `dead` of `mq.counts`. Null if unknown'),
   mayHaveMore: z.boolean().describe('whether a broker has not counted all retries'),
   popped: z.int().describe('messages that were popped and not acknowledged; part of the lag'),
+  isLeased: z.boolean().describe('whether workers lease its messages'),
   isPopping: z.boolean().describe('whether it pops, with or without registered members')
 }
 export type OutstandingCounts = z.output<z.ZodObject<typeof outstandingFields>>
@@ -54,6 +55,7 @@ export async function outstandingOf(
         : parts.reduce((sum, { deadLetters, held }) => sum + deadLetters + held, 0),
       mayHaveMore,
       popped: parts.reduce((sum, { popped }) => sum + popped, 0),
+      isLeased: parts.some(({ isLeased }) => isLeased),
       isPopping: parts.some(({ isPopping }) => isPopping),
       nextIds: parts.flatMap(({ nextIds }) => nextIds)
     }

@@ -353,7 +353,6 @@ export const CHINESE = {
   Locked: '已加锁',
   'Last pull': '上次拉取',
   'Last consumed': '上次消费',
-  'The client has no queue.': '该客户端没有分配到队列。',
   Rates: '速率',
   'Consumed/s': '成功/秒',
   'Failed/s': '失败/秒',

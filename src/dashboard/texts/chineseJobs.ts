@@ -10,6 +10,14 @@ export const CHINESE_JOBS = {
   '{0} is jammed: it has consumers and a lag of {1}, but makes no progress':
     '消费组 {0} 已停滞：有在线的消费者，堆积 {1} 条，但没有进展',
   Jobs: '任务',
+  'The client owns no queue. Workers and POP consumers share all queues.':
+    '该客户端没有独占的队列。Worker 和 POP 消费者共享所有队列。',
+  'The offset of workers is their oldest unfinished job, so these figures include the finished jobs after it.':
+    'Worker 的消费位点是最早的未完成任务，因此这些数字包含其后已完成的任务。',
+  worker: 'Worker',
+  'gRPC push': 'gRPC Push 消费者',
+  'gRPC simple': 'gRPC Simple 消费者',
+  shared: '共享',
   'Permission denied': '没有权限',
   'Jobs of {0} in {1}': '消费组 {0} 在主题 {1} 中的任务',
   Running: '运行中',

@@ -3,6 +3,7 @@ import type { Store } from '../../../store/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
 import type { Handlers } from '../../core/handler.ts'
 import { Yielder } from '../../core/largeResponses.ts'
+import { leasedGroups } from '../../metadata/groups/index.ts'
 import type { PendingIndex } from './pendingIndex.ts'
 import type { Pops } from './track.ts'
 
@@ -43,6 +44,7 @@ export function openMessages(pops: Pops, index: PendingIndex): Handlers<ConsumeC
           of(group).stuckKeys.push(stuck)
       for (const [topic, group] of subscriptionsOf(broker)) {
         await yielder.step()
+        if (leasedGroups.has(store.tables, topic, group)) of(group).isLeased = true
         const { blockingRetries } = broker.modes.forGroup(topic, group)
         for (const { dueMs } of (await blockingRetries?.failed(topic, group, yielder)) ?? [])
           of(group)[dueMs === null ? 'held' : 'blockingRetries'] += 1

@@ -219,6 +219,8 @@ const openOfGroupFields = {
   popped: integer(),
   /** As in `TrackedGroup`. */
   isPopping: boolean(),
+  /** Whether workers lease its messages, also while none is connected. */
+  isLeased: boolean(),
   /** Dead letters from the group's offset on, without the discarded ones. */
   deadLetters: integer(),
   /** Discarded dead letters from that offset on. */
