@@ -5,6 +5,7 @@
 
 export { AnyBroker } from './admin/anyBroker.ts'
 export { GATEWAY_HOMES, GatewayHome, GroupValues, type Home } from './admin/gatewayHome.ts'
+export { countsOf } from './admin/jobStates.ts'
 export { groupsIn } from './admin/membership.ts'
 export { serveOneCluster, strictnessAt } from './admin/servedCluster.ts'
 export {

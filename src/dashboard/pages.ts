@@ -13,6 +13,7 @@ import { GROUP_PAGES } from './groups/groupPages.ts'
 import { GROUP_JOB_PAGES } from './groups/jobsPage.ts'
 import { KEY_ACTIONS, KEY_PAGES } from './groups/keys.ts'
 import { CHART_PAGES, HISTORY } from './history/chartPages.ts'
+import { JOB_QUEUE_PAGES } from './jobs/jobQueues.ts'
 import { JOB_ACTIONS, JOB_PAGES } from './jobs/jobs.ts'
 import { DELAYED_PAGES } from './messages/delayedPage.ts'
 import { FIND_PAGES } from './messages/find.ts'
@@ -46,6 +47,7 @@ export const PAGES: readonly Page[] = [
   ...FIND_PAGES,
   ...DELAYED_PAGES,
   ...DEAD_LETTER_PAGES,
+  ...JOB_QUEUE_PAGES,
   ...JOB_PAGES,
   ...TRACE_PAGES,
   ...PRODUCER_PAGES,
@@ -82,10 +84,11 @@ export const MENU: readonly MenuItem[] = [
   { path: '/charts', text: 'Charts' },
   { path: '/topics', text: 'Topics' },
   { path: '/groups', text: 'Consumer groups' },
+  { path: '/job-queues', text: 'Jobs' },
+  { path: '/jobs', text: 'Recurring jobs' },
   { path: '/messages', text: 'Messages' },
   { path: '/delayed', text: 'Delayed messages' },
   { path: '/dead-letters', text: 'Dead letters' },
-  { path: '/jobs', text: 'Recurring jobs' },
   { path: '/traces', text: 'Trace' },
   { path: '/producers', text: 'Producers' },
   { path: '/acl', text: 'Access control' },

@@ -23,6 +23,7 @@ import {
   startBroker,
   until
 } from '../broker/helpers.ts'
+import { openConsole } from '../dashboard/console.ts'
 import { startNameServer } from '../namesrv/helpers.ts'
 
 const DRAIN = 'drainBrokerGroup -b b --routeWait 0'
@@ -78,7 +79,20 @@ async function twoGroups(t: Test) {
     const fields = { ...head, i: propertiesText(Object.entries(properties)) }
     return admin.invoke(address, RequestCode.SEND_MESSAGE_V2, fields, Buffer.from('1'))
   }
-  return { a, b, admin, start, stop, run, round, fence, send, client, mq: await client() }
+  return {
+    a,
+    b,
+    namesrvAddr,
+    admin,
+    start,
+    stop,
+    run,
+    round,
+    fence,
+    send,
+    client,
+    mq: await client()
+  }
 }
 
 t.test('pending messages outlive their group, once, although responses are lost', async t => {
@@ -278,3 +292,19 @@ t.test(
     t.strictSame([topics.of('T'), groups.of('G')], ['shop', 'shop'])
   })
 )
+
+t.test('the console counts jobs and pauses them while a group is down', async t => {
+  const { a, b, namesrvAddr, admin, send, start, stop } = await twoGroups(t)
+  await admin.topics.putGroup(a.address, { groupName: 'G' })
+  await admin.offsets.set(a.address, 'G', { ...AT_B.queue, brokerName: 'a' }, 0)
+  await send(a)
+  await stop(b)
+  const console = await openConsole(t, namesrvAddr)
+  await eventually(async () => (await console.json<{ total: number }>('/job-queues')).total === 1)
+  const response = await console.post('pauseGroup', { group: 'G' })
+  t.match(await response.json(), { error: /\bb\b.*the other broker groups were reached/ })
+  const row = { pause: 'paused', counts: { waiting: 1 }, isPartial: true }
+  t.match(await console.json('/job-queues'), { rows: [row] })
+  const back = await start('b')
+  await until(() => back.groups.find('G')?.consumeEnable === false)
+})

@@ -55,5 +55,28 @@ t.test('a worker with 5 waiting and 3 running jobs, and finished ones between th
     t.equal(modeWith({ language: LanguageCode.JAVA }, true), 'pop')
     t.equal(modeWith({}, false), 'push')
   })
+
+  await t.test('a pause lets running jobs finish, starts none, and keeps the settings', async t => {
+    const listed = () => console.json('/job-queues?q=orders')
+    const counts = { waiting: 5, running: 3, delayed: 0, retrying: 0, dead: 0 }
+    t.match(await listed(), { total: 1, rows: [{ group: 'billing', counts, isPartial: false }] })
+    t.match(await console.text('/job-queues'), '/actions/pauseGroup?group=billing')
+    // The console has cached the settings by now.
+    await admin.topics.putGroup(broker!, { groupName: 'billing', retryMaxTimes: 7 })
+    const settings = async () => (await admin.topics.groups(broker!)).get('billing')
+    const before = await settings()
+    t.equal((await console.post('pauseGroup', { group: 'billing' })).status, 200)
+    gate.open()
+    await reach(5, 0)
+    t.match(await listed(), { rows: [{ pause: 'paused', counts: { waiting: 5, running: 0 } }] })
+    t.match(await console.text('/groups/billing?lang=zh'), /resumeGroup.*消费组已暂停/s)
+    t.equal(started, 5)
+    t.equal((await console.post('resumeGroup', { group: 'billing' })).status, 200)
+    await reach(0, 0)
+    t.equal(started, 10)
+    t.strictSame(await settings(), before)
+    t.match(await console.text('/api/audit'), /resumeGroup.*pauseGroup/)
+    t.equal((await console.post('pauseGroup', { group: 'nobody' })).status, 404)
+  })
   gate.open()
 })

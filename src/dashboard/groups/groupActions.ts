@@ -1,22 +1,28 @@
 import { z } from 'zod'
 import { groupCommands, offsetCommands } from '../../admin/index.ts'
-import { type MessageQueue, subscribeQueues } from '../../client/index.ts'
+import {
+  type MessageQueue,
+  type SubscriptionGroupConfig,
+  subscribeQueues
+} from '../../client/index.ts'
 import { GroupRetryPolicy } from '../../protocol/index.ts'
 import {
   type Action,
   action,
+  type CommandLine,
   commandLine,
   countField,
+  type Location,
   labelled,
   locationField,
   nameField,
   type Scope
 } from '../action.ts'
-import { NotFoundError } from '../errors.ts'
+import { NotFoundError, TextError } from '../errors.ts'
 import { timeOf } from '../page.ts'
 import { settingsActions } from '../settings.ts'
 import type { ClusterSource } from '../source.ts'
-import type { Translate } from '../texts/texts.ts'
+import type { Text, Translate } from '../texts/texts.ts'
 import { routeOf } from '../topics/topics.ts'
 import { connections, groupConfigs, type LocatedGroup } from './groups.ts'
 
@@ -57,35 +63,99 @@ const [createGroup, changeGroup] = settingsActions<Settings, LocatedGroup>({
     retryQueues: 'Retry queues'
   },
   find: groupConfigs,
-  settingsOf: ({ config }) => ({
+  settingsOf: ({ config }) => settingsOf(config),
+  created: (group, place, _, translate) =>
+    translate('Creates the consumer group {0} on each broker of {1}.', group, place),
+  command: (at, groupName, settings, before) =>
+    updateCommand(at, groupName, settings, before?.config),
+  pathOf: group => groupPath({ group })
+})
+
+function settingsOf(config: SubscriptionGroupConfig): Settings {
+  return {
     mayConsume: config.consumeEnable,
     mayBroadcast: config.consumeBroadcastEnable,
     inOrder: config.consumeMessageOrderly,
     retries: config.retryMaxTimes,
     retryQueues: config.retryQueueNums
-  }),
-  created: (group, place, _, translate) =>
-    translate('Creates the consumer group {0} on each broker of {1}.', group, place),
-  command: (at, groupName, settings, before) => {
-    const kept = before?.config
-    return commandLine(groupCommands.updateSubGroup, {
-      ...at,
-      groupName,
-      consumeEnable: settings.mayConsume,
-      consumeBroadcastEnable: settings.mayBroadcast,
-      consumeMessageOrderly: settings.inOrder,
-      retryMaxTimes: settings.retries,
-      retryQueueNums: settings.retryQueues,
-      // The command resets any setting that is not passed.
-      consumeFromMinEnable: kept?.consumeFromMinEnable,
-      brokerId: kept?.brokerId,
-      whichBrokerWhenConsumeSlowly: kept?.whichBrokerWhenConsumeSlowly,
-      notifyConsumerIdsChanged: kept?.notifyConsumerIdsChangedEnable,
-      groupRetryPolicy: kept && GroupRetryPolicy.encode(kept.groupRetryPolicy).toString()
-    })
-  },
-  pathOf: group => groupPath({ group })
-})
+  }
+}
+
+function updateCommand(
+  at: Location,
+  groupName: string,
+  settings: Settings,
+  kept: SubscriptionGroupConfig | undefined
+): CommandLine {
+  return commandLine(groupCommands.updateSubGroup, {
+    ...at,
+    groupName,
+    consumeEnable: settings.mayConsume,
+    consumeBroadcastEnable: settings.mayBroadcast,
+    consumeMessageOrderly: settings.inOrder,
+    retryMaxTimes: settings.retries,
+    retryQueueNums: settings.retryQueues,
+    // The command resets any setting that is not passed.
+    consumeFromMinEnable: kept?.consumeFromMinEnable,
+    brokerId: kept?.brokerId,
+    whichBrokerWhenConsumeSlowly: kept?.whichBrokerWhenConsumeSlowly,
+    notifyConsumerIdsChanged: kept?.notifyConsumerIdsChangedEnable,
+    groupRetryPolicy: kept && GroupRetryPolicy.encode(kept.groupRetryPolicy).toString()
+  })
+}
+
+/** Creates the action that pauses or resumes a group, and keeps its other settings. */
+function consumptionSwitch(name: string, title: Text, mayConsume: boolean): Action {
+  return action({
+    name,
+    title,
+    fields: z.object({ group }),
+    isComplete: true,
+    effect: async ({ group }, { source, translate }) => {
+      const clusters = [...(await configsByCluster(source, group)).keys()].join(', ')
+      const { silent, leaderless } = await source.unhealthy()
+      return [
+        mayConsume
+          ? translate('{0} receives messages again in {1}.', group, clusters)
+          : translate(
+              '{0} receives no further messages of any topic in {1}. Its members finish what they have received.',
+              group,
+              clusters
+            ),
+        ...[...silent, ...leaderless].map(broker =>
+          translate('{0} is down, and cannot apply the change now.', broker)
+        )
+      ]
+    },
+    commands: async ({ group }, source) =>
+      Array.from(await configsByCluster(source, group), ([clusterName, config]) =>
+        updateCommand({ clusterName }, group, { ...settingsOf(config), mayConsume }, config)
+      ),
+    summary: () => '',
+    next: groupPath
+  })
+}
+
+/**
+ * Reads a group's settings from a leader of each cluster: cached ones could undo a recent change.
+ * Rejects with TextError if no leader has the group.
+ */
+async function configsByCluster(
+  source: ClusterSource,
+  group: string
+): Promise<Map<string, SubscriptionGroupConfig>> {
+  const configs = new Map<string, SubscriptionGroupConfig>()
+  const { silent, leaderless } = await source.unhealthy()
+  for (const { cluster, broker, address } of await source.locations()) {
+    if (configs.has(cluster) || leaderless.includes(broker)) continue
+    const config = (await source.admin.topics.groups(address)).get(group)
+    if (config !== undefined) configs.set(cluster, config)
+  }
+  if (configs.size > 0) return configs
+  const [down] = [...silent, ...leaderless]
+  if (down !== undefined) throw new TextError('{0} has no leader', [down])
+  throw new NotFoundError('No consumer group {0}', [group])
+}
 
 const deleteGroup = action({
   name: 'deleteGroup',
@@ -152,6 +222,8 @@ const skipBacklog = action({
 export const GROUP_ACTIONS: readonly Action[] = [
   createGroup,
   changeGroup,
+  consumptionSwitch('pauseGroup', 'Pause group', false),
+  consumptionSwitch('resumeGroup', 'Resume group', true),
   deleteGroup,
   resetOffset,
   skipBacklog

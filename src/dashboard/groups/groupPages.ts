@@ -36,6 +36,7 @@ import { jobCountTable, jobsPath } from './jobCounts.ts'
 import { type Keys, keysPath, keyTable } from './keys.ts'
 import { sharesQueues } from './modes.ts'
 import type { OutstandingCounts } from './open.ts'
+import { pauseLinks, pauseMark } from './pause.ts'
 
 export const GROUP_PAGES = [
   listPage<GroupRow>({
@@ -54,7 +55,11 @@ export const GROUP_PAGES = [
     load: loadGroups,
     sorting: GROUP_SORTING,
     columns: view => [
-      { title: 'Group', sort: 'name', of: ({ name }) => groupLink(view, name) },
+      {
+        title: 'Group',
+        sort: 'name',
+        of: ({ name, pause }) => html`${groupLink(view, name)}${pauseMark(pause, view)}`
+      },
       {
         title: 'Members',
         sort: 'members',
@@ -90,6 +95,7 @@ export const GROUP_PAGES = [
         group.kind === 'system'
           ? html``
           : html`<a class="button" href="${view.to(`/dead-letters/${encodeURIComponent(group.name)}`)}">${view.translate('Dead letters')}</a>
+${pauseLinks(group.name, group.pause, view)}
 ${actionLink(view, 'changeGroup', 'Change', { group: group.name })}
 ${actionLink(view, 'deleteGroup', 'Delete', { group: group.name })}`,
       body: groupBody(group, view)
@@ -188,7 +194,7 @@ function groupBody(group: Group, view: View): Html {
     [translate('Retry limit'), retryLimit(group, view)],
     [
       translate('Consumption'),
-      group.mode === null ? translate('no members connected') : consumption(group, view)
+      html`${group.mode === null ? translate('no members connected') : consumption(group, view)}${pauseMark(group.pause, view)}`
     ]
   ])}
 ${jobCountTable(group.name, group.jobs, view)}

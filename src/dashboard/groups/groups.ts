@@ -26,11 +26,13 @@ import {
   retryRow
 } from './open.ts'
 import { ownersOf } from './owners.ts'
+import { pauseField, pauseOf } from './pause.ts'
 
 export const GROUP_KINDS = ['normal', 'FIFO', 'system'] as const
 type GroupKind = (typeof GROUP_KINDS)[number]
 
 const consumption = {
+  pause: pauseField,
   mode: z.enum(MODES).nullable().describe('how it receives messages; null without members'),
   type: z.string().nullable().describe('CONSUME_PASSIVELY or CONSUME_ACTIVELY; null if unknown'),
   model: z.string().nullable().describe('CLUSTERING or BROADCASTING; null if unknown')
@@ -50,7 +52,7 @@ export const groupRow = z.object({
 })
 export type GroupRow = z.output<typeof groupRow>
 
-export type Progress = Pick<GroupRow, 'name' | 'kind'> & GroupBacklog
+export type Progress = Pick<GroupRow, 'name' | 'kind' | 'pause'> & GroupBacklog
 
 /** Time after which the page appears without retries, which brokers may first have to read, ms. */
 const RETRIES_WAIT_MS = 600
@@ -109,7 +111,12 @@ export async function progressOf(source: ClusterSource, query: PageQuery): Promi
       const kind = kindOf(name, config)
       if (chosen === '' ? kind === 'system' : chosen !== 'all' && chosen !== kind) continue
       if (matchesSearch(name, query) && !found.has(name))
-        found.set(name, { name, kind, ...backlogOf(name) })
+        found.set(name, {
+          name,
+          kind,
+          pause: pauseOf(tables.map(each => each.get(name))),
+          ...backlogOf(name)
+        })
     }
   return [...found.values()].sort((a, b) => b.lag - a.lag || compareText(a.name, b.name))
 }
@@ -288,6 +295,7 @@ export async function loadGroup(
     ...open,
     jobs,
     mode,
+    pause: pauseOf(configs.map(({ config }) => config)),
     retryLimits: [...owners.retries].sort((a, b) => a - b),
     nextRetries: await retriesOf(source, nextIds),
     ...(connection?.messageModel === 'BROADCASTING' ? NO_OUTLOOK : await outlookOf(source, name)),

@@ -2,10 +2,10 @@
 import { html } from 'hono/html'
 import { z } from 'zod'
 import { ClientError } from '../../client/index.ts'
-import { JOB_STATES, STATE_NAMES } from '../messages/jobLists.ts'
+import { JOB_STATES, type JobState, STATE_NAMES } from '../messages/jobLists.ts'
 import type { Html, View } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
-import { type Column, number, table, topicLink, UNKNOWN } from '../views/html.ts'
+import { atLeast, type Column, number, table, topicLink, UNKNOWN } from '../views/html.ts'
 import { limitOf, limitRow, limitText, type Workers } from './limits.ts'
 
 /** Topics whose jobs the group's page counts. Each takes a search at the brokers. */
@@ -56,16 +56,27 @@ export function jobCountTable(
   view: View
 ): Html | string {
   if (rows.length === 0) return ''
-  const { translate, to } = view
+  const { translate } = view
   const columns: Column<JobsOfTopic>[] = [
     { title: 'Topic', of: ({ topic }) => topicLink(view, topic) },
     ...JOB_STATES.map(state => ({
       title: STATE_NAMES[state],
-      of: ({ topic, counts }: JobsOfTopic) =>
-        html`<a href="${to(jobsPath(group, topic), { state })}">${!counts.isComplete && (state === 'delayed' || state === 'retrying') ? '≥ ' : ''}${number(counts[state])}</a>`,
+      of: (row: JobsOfTopic) => countLink({ ...row, group }, state, view),
       isNumber: true
     })),
     { title: 'Why jobs wait', of: ({ limit }) => (limit ? limitText(limit, translate) : UNKNOWN) }
   ]
   return html`<h2>${translate('Jobs')}</h2>${table(view, columns, rows, 'No messages found.')}`
+}
+
+/** Links the number of jobs in a state to their list. */
+export function countLink(
+  row: Pick<JobsOfTopic, 'topic' | 'counts'> & { group: string; isPartial?: boolean },
+  state: JobState,
+  { to }: View
+): Html {
+  const { group, topic, counts, isPartial = false } = row
+  const isCut = !counts.isComplete && (state === 'delayed' || state === 'retrying')
+  const text = atLeast(number(counts[state]), isPartial || isCut)
+  return html`<a href="${to(jobsPath(group, topic), { state })}">${state === 'dead' && counts.dead > 0 ? html`<strong class="bad">${text}</strong>` : text}</a>`
 }

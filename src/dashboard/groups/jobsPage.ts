@@ -19,10 +19,12 @@ import { type Group, loadGroup } from './groups.ts'
 import { countsRow, jobsPath } from './jobCounts.ts'
 import { keysPath } from './keys.ts'
 import { limitRow, limitText } from './limits.ts'
+import { pauseField, pauseLinks, pauseMark } from './pause.ts'
 
 const jobsResponse = z.object({
   state: z.enum(JOB_STATES),
   counts: countsRow,
+  pause: pauseField,
   limit: limitRow.nullable().describe('what holds the waiting jobs; null if nothing is known to'),
   isByKey: z.boolean().describe('whether the group consumes the topic by key'),
   ...jobListFields,
@@ -44,6 +46,7 @@ export const GROUP_JOB_PAGES = [
     load: loadJobs,
     show: (jobs, view) => ({
       title: view.translate('Jobs of {0} in {1}', view.query.of('group'), view.query.of('topic')),
+      links: pauseLinks(view.query.of('group'), jobs.pause, view),
       body: jobsBody(jobs, view)
     })
   })
@@ -52,13 +55,23 @@ export const GROUP_JOB_PAGES = [
 async function loadJobs(source: ClusterSource, query: PageQuery): Promise<Jobs> {
   const [group, topic] = [query.of('group'), query.of('topic')]
   await routeOf(source, topic)
-  const { jobs, keyed, members }: Group = await loadGroup(source, query, topic)
+  const { jobs, keyed, members, pause }: Group = await loadGroup(source, query, topic)
   const state = JOB_STATES.find(each => each === query.of('state')) ?? 'waiting'
   // If the counts are missing, this rejects with the reason.
   const counts: JobCounts = jobs[0]?.counts ?? (await source.admin.jobs.counts(topic, group))
   const isByKey = keyed.some(keys => keys.topic === topic)
   const limit = jobs[0]?.limit ?? null
-  const known = { state, counts, limit, isByKey, rows: [], next: '', unlisted: '', reasons: null }
+  const known = {
+    state,
+    pause,
+    counts,
+    limit,
+    isByKey,
+    rows: [],
+    next: '',
+    unlisted: '',
+    reasons: null
+  }
   if (state === 'dead') return { ...known, reasons: await loadReasons(source, group) }
   try {
     return { ...known, ...(await loadJobList(source, { topic, group, state, members }, query)) }
@@ -74,7 +87,7 @@ function jobsBody(jobs: Jobs, view: View): Html {
   const { state, counts, limit } = jobs
   const tab = (each: JobState): Html =>
     html`<a href="${to(jobsPath(group, topic), { state: each })}"${each === state ? html` aria-current="true"` : ''}>${translate(STATE_NAMES[each])} <b>${number(counts[each])}</b></a>`
-  return html`<p class="origin"><span>${translate('Group')}: ${groupLink(view, group)}</span> <span>${translate('Topic')}: ${topicLink(view, topic)}</span></p>
+  return html`<p class="origin"><span>${translate('Group')}: ${groupLink(view, group)}${pauseMark(jobs.pause, view)}</span> <span>${translate('Topic')}: ${topicLink(view, topic)}</span></p>
 <p class="choices tabs">${JOB_STATES.map(tab)}</p>
 ${counts.isComplete ? '' : html`<p class="warn">${translate('There may be more: not all could be counted.')}</p>`}
 ${limit === null ? '' : html`<p class="notice held">${translate('Why jobs wait')}: ${limitText(limit, translate)}</p>`}

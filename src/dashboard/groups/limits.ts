@@ -57,7 +57,7 @@ export function limitOf(counts: JobCounts, workers: Workers): Limit | null {
 }
 
 const TEXTS: Readonly<Record<Limit['kind'], Text>> = {
-  forbidden: 'The settings of the group forbid it to consume.',
+  forbidden: 'The group is paused.',
   noConsumer: 'No members connected.',
   paused: 'All members are paused.',
   globalConcurrency: 'All {0} slots of globalConcurrency are taken.',

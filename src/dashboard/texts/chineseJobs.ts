@@ -10,6 +10,16 @@ export const CHINESE_JOBS = {
   '{0} is jammed: it has consumers and a lag of {1}, but makes no progress':
     '消费组 {0} 已停滞：有在线的消费者，堆积 {1} 条，但没有进展',
   Jobs: '任务',
+  Resume: '恢复',
+  paused: '已暂停',
+  'partly paused': '部分暂停',
+  'Pause group': '暂停消费组',
+  'Resume group': '恢复消费组',
+  'The group is paused.': '消费组已暂停。',
+  '{0} receives messages again in {1}.': '{0} 将在 {1} 中恢复接收消息。',
+  '{0} receives no further messages of any topic in {1}. Its members finish what they have received.':
+    '{0} 将不再接收 {1} 中任何主题的消息。其成员会处理完已收到的消息。',
+  '{0} is down, and cannot apply the change now.': '{0} 不可用，暂时无法应用此更改。',
   'The client owns no queue. Workers and POP consumers share all queues.':
     '该客户端没有独占的队列。Worker 和 POP 消费者共享所有队列。',
   'The offset of workers is their oldest unfinished job, so these figures include the finished jobs after it.':

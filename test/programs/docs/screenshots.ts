@@ -84,6 +84,7 @@ t.test('screenshots', async t => {
     message: `/messages/${stuck}`,
     find: '/find?q=order-17',
     jobs: '/jobs',
+    'job-queues': '/job-queues',
     delayed: '/delayed?topic=Invoices',
     'delayed-topics': '/delayed',
     retries: '/delayed?topic=Orders&group=billing',
