@@ -20,7 +20,12 @@ export { callLeader } from './cluster/leaders.ts'
 export * as listCommands from './cluster/listCommands.ts'
 export * as memberCommands from './cluster/memberCommands.ts'
 export { durationText, MigratingGroup, runMigrationStep } from './cluster/migrationSteps.ts'
-export { catchUpText, hasNoSpareVoter, memberState } from './cluster/raftCommands.ts'
+export {
+  availableUpgrade,
+  catchUpText,
+  hasNoSpareVoter,
+  memberState
+} from './cluster/raftCommands.ts'
 export * as groupCommands from './groups/groupCommands.ts'
 export * as keyCommands from './groups/keyCommands.ts'
 export { keyProgressOf } from './groups/keyCommands.ts'

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { catchUpText, hasNoSpareVoter } from '../../admin/index.ts'
+import { availableUpgrade, catchUpText, hasNoSpareVoter } from '../../admin/index.ts'
 import { type BrokerData, ClientError, compareText, type RaftStatus } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import { isDrained } from '../../protocol/index.ts'
@@ -7,7 +7,8 @@ import type { ClusterSource } from '../source.ts'
 import { loadProxies, proxyRow } from './proxies.ts'
 
 const statsSchema = z.object({
-  version: z.string(),
+  software: z.enum(['LedgerMQ', 'RocketMQ']),
+  version: z.string().describe('such as 0.4.0'),
   startedMs: z.number().nullable().describe('start time, ms since 1970'),
   putTps: z.number().nullable().describe('messages stored per second, over the last ten seconds'),
   getTps: z.number().nullable().describe('messages read per second, over the last ten seconds'),
@@ -54,6 +55,8 @@ const brokerGroup = z.object({
   leader: z.string().nullable().describe('host:port; null if there is no leader'),
   leaderless: z.string().describe('why there is no leader, if a member knows'),
   term: z.int().nullable(),
+  featureLevel: z.int().nullable().describe('null if the group reports none'),
+  availableFeatureLevel: z.int().nullable().describe('a higher one that can be confirmed now'),
   hasNoSpareVoter: z.boolean().describe('whether the loss of one more voter stops the group'),
   isDrained: z.boolean().describe('whether wipeWritePerm has made it read-only in the routes'),
   members: z.array(member).describe('empty if the group is missing: no name server lists it')
@@ -106,6 +109,9 @@ async function groupOf(
     leader: known !== null && known.leaderId === '' ? null : (broker.addresses.get(0) ?? null),
     leaderless: known?.leaderless ?? '',
     term: known?.term ?? null,
+    featureLevel: known?.featureLevel ?? null,
+    availableFeatureLevel:
+      known !== null && availableUpgrade(known) !== null ? known.supportedFeatureLevel! : null,
     hasNoSpareVoter: known !== null && hasNoSpareVoter(known),
     members: members.sort((a, b) => compareText(a.nodeId ?? a.address, b.nodeId ?? b.address))
   }
@@ -189,7 +195,11 @@ function statsOf(info: ReadonlyMap<string, string>): BrokerStats {
     putYesterday: dayBefore('msgPut'),
     getToday: day('msgGet'),
     getYesterday: dayBefore('msgGet'),
-    version: info.get('brokerVersionDesc') ?? '',
+    software: info.has('ledgermqVersion') ? 'LedgerMQ' : 'RocketMQ',
+    version:
+      info.get('ledgermqVersion') ??
+      info.get('brokerVersionDesc')?.replace(/^V/, '').replaceAll('_', '.') ??
+      '',
     startedMs: number('bootTimestamp'),
     putTps: number('putTps'),
     // 4.9 spells the key with one r.

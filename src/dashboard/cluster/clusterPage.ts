@@ -24,6 +24,7 @@ export const CLUSTER_PAGES = [
     show: ({ groups, proxies, attention }, view) => ({
       title: view.translate('Cluster'),
       body: html`${attentionList(attention, outages({ groups, proxies }, view), view)}
+${upgrades(groups, view).map(text => html`<p class="notice held">${text}</p>`)}
 ${groups.map(group => brokerGroup(group, view))}
 ${proxies.length === 0 ? '' : proxyTable(proxies, view)}`
     })
@@ -47,14 +48,37 @@ function outages({ groups, proxies }: Cluster, { translate }: View): string[] {
   return texts
 }
 
+/** Returns a sentence for each cluster whose upgrade has begun, and is not confirmed. */
+function upgrades(groups: readonly BrokerGroup[], { translate }: View): string[] {
+  return [...new Set(groups.map(({ cluster }) => cluster))].flatMap(cluster => {
+    const own = groups.filter(group => group.cluster === cluster)
+    const counts = new Map<string, number>()
+    for (const { stats } of own.flatMap(({ members }) => members))
+      if (stats?.software === 'LedgerMQ')
+        counts.set(stats.version, 1 + (counts.get(stats.version) ?? 0))
+    const versions = Array.from(counts, ([version, count]) => `${count} × ${version}`).join(', ')
+    if (counts.size > 1)
+      return translate('An upgrade of {0} is under way. Its members: {1}.', cluster, versions)
+    return own.flatMap(({ name, availableFeatureLevel: level }) =>
+      level === null
+        ? []
+        : translate(
+            '{0} supports feature level {1}. Run mqadmin upgradeFeatureLevel when you no longer need a downgrade.',
+            name,
+            level
+          )
+    )
+  })
+}
+
 function brokerGroup(group: BrokerGroup, view: View): Html {
-  const { cluster, name, term, leader, leaderless, members } = group
+  const { cluster, name, term, leader, leaderless, members, featureLevel } = group
   const { translate } = view
   // Without a leader, a group cannot change its members.
   const mayChange = view.mayChange && term !== null && leader !== null
   return html`<section><div class="title"><h2>${cluster} / ${name}</h2>
 <div class="links">${mayChange ? actionLink(view, 'addMember', 'Add member', { broker: name }) : ''}</div></div>
-<p>${leader === null ? html`<strong class="bad">${translate('No leader')}</strong>` : translate('Led by {0}', leader)}${term === null ? '' : html`, ${translate('term {0}', term)}`}${leaderless === '' ? '' : `: ${leaderless}`}</p>
+<p>${leader === null ? html`<strong class="bad">${translate('No leader')}</strong>` : translate('Led by {0}', leader)}${term === null ? '' : html`, ${translate('term {0}', term)}`}${featureLevel === null ? '' : html`, ${translate('feature level {0}', featureLevel)}`}${leaderless === '' ? '' : `: ${leaderless}`}</p>
 ${group.isDrained ? html`<p>${translate('Drained: producers send to the other groups.')}</p>` : ''}
 ${table<Member>(
   view,
@@ -112,7 +136,7 @@ ${table(
 function addressLink({ address, brokerId, stats }: Member, { to }: View): Html {
   if (brokerId === null) return html`<span class="whole">${address}</span>`
   return html`<a class="whole" href="${to(`/brokers/${encodeURIComponent(address)}`)}">${address}</a>
-${stats === null ? '' : html`<small>${stats.version}, ${time(stats.startedMs)}</small>`}`
+${stats === null ? '' : html`<small>${stats.software} ${stats.version}</small><small>${time(stats.startedMs)}</small>`}`
 }
 
 function days(

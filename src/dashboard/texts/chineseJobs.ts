@@ -10,6 +10,10 @@ export const CHINESE_JOBS = {
   '{0} is jammed: it has consumers and a lag of {1}, but makes no progress':
     '消费组 {0} 已停滞：有在线的消费者，堆积 {1} 条，但没有进展',
   Jobs: '任务',
+  'feature level {0}': '特性级别 {0}',
+  'An upgrade of {0} is under way. Its members: {1}.': '{0} 正在升级。成员版本：{1}。',
+  '{0} supports feature level {1}. Run mqadmin upgradeFeatureLevel when you no longer need a downgrade.':
+    '{0} 支持特性级别 {1}。确定不再降级后，请运行 mqadmin upgradeFeatureLevel。',
   Resume: '恢复',
   paused: '已暂停',
   'partly paused': '部分暂停',
