@@ -12,7 +12,7 @@ import {
 } from '../client/index.ts'
 import { type ConsoleClientOptions, ITSELF, serveOneCluster, TtlCache } from '../client/parts.ts'
 import { BoundedMap, type Clock, withUptimeTimeout } from '../platform/index.ts'
-import type { OpenMessages } from '../protocol/index.ts'
+import { type DrainStatus, type OpenMessages, RequestCode } from '../protocol/index.ts'
 import type { Audit } from './audit.ts'
 import { TextError } from './errors.ts'
 import type { TimeSeriesSource } from './history/history.ts'
@@ -176,6 +176,11 @@ export class ClusterSource {
     return stats?.statsMinute.tps ?? 0
   }
 
+  /** Returns what the group of the leader at `host:port` still owes. */
+  drainStatus(leader: string): Promise<DrainStatus> {
+    return this.#shared.cached.drains.get(leader)
+  }
+
   /** Clears the cached responses after a change. */
   clearCache(): void {
     this.#shared.cached = cachedOf(this.#shared.admin, this.clock)
@@ -262,6 +267,7 @@ interface Cached {
   readonly overviews: TtlCache<BrokerOverview>
   /** Cleared after a change too: a reset of offsets is no trend. */
   readonly trends: LagTrends
+  readonly drains: TtlCache<DrainStatus>
   readonly open: TtlCache<OpenMessages | null>
 }
 
@@ -286,6 +292,7 @@ function cachedOf(admin: Admin, clock: Clock): Cached {
     groups: table(address => admin.topics.groups(address)),
     overviews: table(address => queryOverview(admin, clock, address)),
     trends: new LagTrends(),
+    drains: table(address => admin.caller.query(address, RequestCode.GET_DRAIN_STATUS)),
     open: table(address =>
       admin.tracking.open(address).catch((error: unknown) => {
         if (error instanceof ClientError) return null

@@ -308,3 +308,17 @@ t.test('the console counts jobs and pauses them while a group is down', async t 
   const back = await start('b')
   await until(() => back.groups.find('G')?.consumeEnable === false)
 })
+
+t.test('the console shows the progress of a drain', async t => {
+  const { namesrvAddr, mq, run } = await twoGroups(t)
+  await mq.send('T', 1, { ...AT_B, delayMs: DAY_MS })
+  await run('wipeWritePerm -b b')
+  const shows = async (pattern: RegExp) => {
+    // A new console has nothing cached.
+    const console = await openConsole(t, namesrvAddr)
+    await eventually(async () => pattern.test(await console.text('/')))
+  }
+  await shows(/step 1 of 3.* 0 moved, 1 left.*To be moved/s)
+  t.match(await run(DRAIN), { status: 0 })
+  await shows(/removeBrokerGroup -b b.* 1 moved, 0 left/)
+})

@@ -2,8 +2,8 @@ import { z } from 'zod'
 import { availableUpgrade, catchUpText, hasNoSpareVoter } from '../../admin/index.ts'
 import { type BrokerData, ClientError, compareText, type RaftStatus } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
-import { isDrained } from '../../protocol/index.ts'
 import type { ClusterSource } from '../source.ts'
+import { drainResponse, loadDrain } from './drain.ts'
 import { loadProxies, proxyRow } from './proxies.ts'
 
 const statsSchema = z.object({
@@ -59,6 +59,7 @@ const brokerGroup = z.object({
   availableFeatureLevel: z.int().nullable().describe('a higher one that can be confirmed now'),
   hasNoSpareVoter: z.boolean().describe('whether the loss of one more voter stops the group'),
   isDrained: z.boolean().describe('whether wipeWritePerm has made it read-only in the routes'),
+  drain: drainResponse.nullable().describe('null unless it is drained'),
   members: z.array(member).describe('empty if the group is missing: no name server lists it')
 })
 export type BrokerGroup = z.output<typeof brokerGroup>
@@ -71,10 +72,13 @@ export type Cluster = z.output<typeof clusterResponse>
 
 export async function loadCluster(source: ClusterSource): Promise<Cluster> {
   const { brokers, records } = await source.membership()
-  const groups = [...brokers.values()].map(async broker => ({
-    ...(await groupOf(source, broker)),
-    isDrained: isDrained(records.get(broker.brokerName)?.state)
-  }))
+  const groups = [...brokers.values()].map(async broker => {
+    const [group, drain] = await Promise.all([
+      groupOf(source, broker),
+      loadDrain(source, broker.brokerName, records.get(broker.brokerName)?.state)
+    ])
+    return { ...group, isDrained: drain !== null, drain }
+  })
   return { groups: await Promise.all(groups), proxies: await loadProxies(source) }
 }
 
@@ -85,7 +89,7 @@ interface QueriedMember extends Member {
 async function groupOf(
   source: ClusterSource,
   broker: BrokerData
-): Promise<Omit<BrokerGroup, 'isDrained'>> {
+): Promise<Omit<BrokerGroup, 'isDrained' | 'drain'>> {
   const queried = await Promise.all(
     [...broker.addresses].map(([brokerId, address]) => queryMember(source, brokerId, address))
   )

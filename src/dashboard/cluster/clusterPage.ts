@@ -10,6 +10,7 @@ import {
   loadCluster,
   type Member
 } from './cluster.ts'
+import { drainSection } from './drain.ts'
 import type { ProxyRow } from './proxies.ts'
 
 export const CLUSTER_PAGES = [
@@ -79,7 +80,6 @@ function brokerGroup(group: BrokerGroup, view: View): Html {
   return html`<section><div class="title"><h2>${cluster} / ${name}</h2>
 <div class="links">${mayChange ? actionLink(view, 'addMember', 'Add member', { broker: name }) : ''}</div></div>
 <p>${leader === null ? html`<strong class="bad">${translate('No leader')}</strong>` : translate('Led by {0}', leader)}${term === null ? '' : html`, ${translate('term {0}', term)}`}${featureLevel === null ? '' : html`, ${translate('feature level {0}', featureLevel)}`}${leaderless === '' ? '' : `: ${leaderless}`}</p>
-${group.isDrained ? html`<p>${translate('Drained: producers send to the other groups.')}</p>` : ''}
 ${table<Member>(
   view,
   [
@@ -108,7 +108,7 @@ ${table<Member>(
   ],
   members,
   'No broker is registered with the name servers.'
-)}</section>`
+)}${group.drain === null ? '' : drainSection(name, group.drain, view)}</section>`
 }
 
 function proxyTable(proxies: readonly ProxyRow[], view: View): Html {

@@ -10,6 +10,17 @@ export const CHINESE_JOBS = {
   '{0} is jammed: it has consumers and a lag of {1}, but makes no progress':
     '消费组 {0} 已停滞：有在线的消费者，堆积 {1} 条，但没有进展',
   Jobs: '任务',
+  'Drain, step 1 of 3: producers switch to the other groups.':
+    '排空第 1 步（共 3 步）：生产者切换到其他 Broker 组。',
+  'Drain, step 2 of 3: the group rejects sends, and hands over what it has left.':
+    '排空第 2 步（共 3 步）：该组拒绝发送，并移交剩余数据。',
+  'Drain, step 3 of 3: the group is empty. Stop it, and run mqadmin removeBrokerGroup -b {0}.':
+    '排空第 3 步（共 3 步）：该组已排空。请停止它，然后运行 mqadmin removeBrokerGroup -b {0}。',
+  'The drain advances only while mqadmin drainBrokerGroup -b {0} runs. That command also counts static topics and the state of gateways.':
+    '只有 mqadmin drainBrokerGroup -b {0} 运行时，排空才会推进。该命令还会统计静态主题和网关状态。',
+  'To be moved': '待迁移',
+  Left: '剩余',
+  '{0} moved, {1} left.': '已迁移 {0}，剩余 {1}。',
   'feature level {0}': '特性级别 {0}',
   'An upgrade of {0} is under way. Its members: {1}.': '{0} 正在升级。成员版本：{1}。',
   '{0} supports feature level {1}. Run mqadmin upgradeFeatureLevel when you no longer need a downgrade.':
@@ -51,7 +62,6 @@ export const CHINESE_JOBS = {
   '{0} more have other reasons.': '另有 {0} 条为其他原因。',
   'Sent by its step': '其原子步骤发送的消息',
   'The broker group {0} is missing.': 'Broker 组 {0} 已失联。',
-  'Drained: producers send to the other groups.': '已禁写：生产者会发送到其他 Broker 组。',
   'catching up': '追赶中',
   '{0} has no leader.': '{0} 没有 Leader。',
   '{0} of {1} is {2}.': '{1} 的 {0}：{2}。',

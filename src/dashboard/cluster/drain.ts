@@ -1,0 +1,87 @@
+/** The progress of a broker group's drain, from the status that `drainBrokerGroup` reads. */
+import { html } from 'hono/html'
+import { z } from 'zod'
+import { totalsOf } from '../../admin/index.ts'
+import { reasonOf } from '../../platform/index.ts'
+import type { GroupState } from '../../protocol/index.ts'
+import type { Html, View } from '../page.ts'
+import type { ClusterSource } from '../source.ts'
+import { type Column, number, table, UNKNOWN, wrapping } from '../views/html.ts'
+
+/** Number of debts on the page. The API has all that the broker lists. */
+const DEBTS_SHOWN = 10
+
+const debtRow = z.object({
+  kind: z.string(),
+  subject: z.string().describe('a topic, topic@group, or empty'),
+  count: z.int(),
+  action: z.enum(['move', 'wait', 'refuse']),
+  reason: z.string()
+})
+type Debt = z.output<typeof debtRow>
+
+export const drainResponse = z.object({
+  state: z.enum(['drained', 'fenced', 'empty']),
+  left: z.int().nullable().describe('sum of the debts; null if the group has not counted'),
+  moved: z.int().nullable().describe('taken over by other groups, in all drains of this one'),
+  debts: z.array(debtRow).describe('those that need an operator first, then the largest'),
+  problems: z.array(z.string())
+})
+type Drain = z.output<typeof drainResponse>
+
+/** Resolves to null unless the group's record, with this `state`, says that it is drained. */
+export async function loadDrain(
+  source: ClusterSource,
+  broker: string,
+  state: GroupState = 'active'
+): Promise<Drain | null> {
+  if (state === 'active' || state === 'removed') return null
+  const sum = (counts: ReadonlyMap<string, number>): number =>
+    [...counts.values()].reduce((total, count) => total + count, 0)
+  const urgency = ({ action }: Debt): number => Number(action === 'refuse')
+  try {
+    const status = await source.drainStatus(await source.leaderOf(broker))
+    const debts = status.debts.toSorted((a, b) => urgency(b) - urgency(a) || b.count - a.count)
+    return {
+      // The record lags behind a write that has revoked the end of the drain.
+      state: state === 'empty' && status.state !== 'empty' ? 'fenced' : state,
+      left: sum(totalsOf(debts)),
+      moved: sum(status.moved),
+      debts,
+      problems: status.problems
+    }
+  } catch (error) {
+    return { state, left: null, moved: null, debts: [], problems: [reasonOf(error)] }
+  }
+}
+
+const STEPS = {
+  drained: 'Drain, step 1 of 3: producers switch to the other groups.',
+  fenced: 'Drain, step 2 of 3: the group rejects sends, and hands over what it has left.',
+  empty:
+    'Drain, step 3 of 3: the group is empty. Stop it, and run mqadmin removeBrokerGroup -b {0}.'
+} as const
+const ACTIONS = { move: 'To be moved', wait: 'Waiting' } as const
+
+export function drainSection(broker: string, drain: Drain, view: View): Html {
+  const { state, left, moved, debts, problems } = drain
+  const { translate } = view
+  const columns: Column<Debt>[] = [
+    { title: 'Kind', of: ({ kind }) => kind },
+    { title: 'Item', of: ({ subject }) => wrapping(subject) || UNKNOWN },
+    { title: 'Left', of: ({ count }) => number(count), isNumber: true },
+    {
+      title: 'State',
+      of: ({ action }) =>
+        action === 'refuse'
+          ? html`<strong class="bad">${translate('Needs attention')}</strong>`
+          : translate(ACTIONS[action])
+    },
+    { title: 'Reason', of: ({ reason }) => reason || UNKNOWN }
+  ]
+  return html`<p class="notice held"><strong>${translate(STEPS[state], broker)}</strong> ${translate('{0} moved, {1} left.', number(moved), number(left))}
+${state === 'empty' ? '' : html`<br>${translate('The drain advances only while mqadmin drainBrokerGroup -b {0} runs. That command also counts static topics and the state of gateways.', broker)}`}</p>
+${problems.map(problem => html`<p class="bad">${problem}</p>`)}
+${debts.length === 0 ? '' : table(view, columns, debts.slice(0, DEBTS_SHOWN), 'Nothing matches.')}
+${debts.length > DEBTS_SHOWN ? html`<p>${translate('and {0} more', debts.length - DEBTS_SHOWN)}</p>` : ''}`
+}
