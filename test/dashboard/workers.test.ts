@@ -70,6 +70,7 @@ t.test('a worker with 5 waiting and 3 running jobs, and finished ones between th
     await reach(5, 0)
     t.match(await listed(), { rows: [{ pause: 'paused', counts: { waiting: 5, running: 0 } }] })
     t.match(await console.text('/groups/billing?lang=zh'), /resumeGroup.*消费组已暂停/s)
+    await eventually(async () => (await console.text('/')).includes('billing is paused'))
     t.equal(started, 5)
     t.equal((await console.post('resumeGroup', { group: 'billing' })).status, 200)
     await reach(0, 0)

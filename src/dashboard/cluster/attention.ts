@@ -27,6 +27,7 @@ const KINDS = [
   'jammed',
   'growingLag',
   'noConsumer',
+  'paused',
   'warning'
 ] as const
 
@@ -109,13 +110,14 @@ async function laggingOf(source: ClusterSource, findings: Finding[]): Promise<vo
     .read(names, nowMs - GROWING_MS, nowMs, nowMs)
     .catch(() => null)
   const open = await outstandingOf(source)
-  const checks = lagging.map(async ({ name: subject, lag: count }, at) => {
+  const checks = lagging.map(async ({ name: subject, lag: count, pause }, at) => {
     const isIdle =
       !open(subject).isPopping &&
       (await connections(source, await source.brokers(), subject)).length === 0
     const [lags = [], reads = []] = curves?.series.slice(2 * at) ?? []
     const add = (kind: Finding['kind']) => findings.push({ kind, subject, detail: '', count })
-    if (isIdle) add('noConsumer')
+    if (pause !== null) add('paused')
+    else if (isIdle) add('noConsumer')
     else if (isJammed(lags, reads, count)) add('jammed')
     else if (isGrowing(lags, count)) add('growingLag')
   })
@@ -136,6 +138,7 @@ const FINDING_TEXTS: Readonly<
   ],
   growingLag: ['warn', 'The lag of {0} is growing: {1}', '/groups'],
   noConsumer: ['warn', '{0} has no consumer, and a lag of {1}', '/groups'],
+  paused: ['warn', '{0} is paused, and has a lag of {1}', '/groups'],
   warning: ['warn', '{0}: {2}', '']
 }
 

@@ -118,7 +118,7 @@ function notesOf(groupState: GroupState, nowMs: number, view: View): (Html | str
     groupState.isCorrected && translate('This group has the corrected body.'),
     resentMs > 0 && translate('Resent at {0}.', shortTime(resentMs, nowMs)),
     client !== '' && `${translate('Client')}: ${client}`,
-    !groupState.mayConsume && translate('The settings of the group forbid it to consume.'),
+    !groupState.mayConsume && translate('The group is paused.'),
     filter === '' &&
       !groupState.isPopping &&
       NEEDS_MEMBER.includes(state) &&

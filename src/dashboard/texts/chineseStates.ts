@@ -47,7 +47,6 @@ export const CHINESE_STATES = {
   'Show the message that blocks it': '查看阻塞它的消息',
   'Later messages of its queue or key wait for it.': '同一队列或消息组的后续消息正在等待它。',
   'Resent at {0}.': '已于 {0} 重发。',
-  'The settings of the group forbid it to consume.': '该消费组已被设置为禁止消费。',
   'Or excluded by a filter: no registered member reports one.':
     '也可能已被过滤：没有在线的消费者，无法得知过滤条件。',
   'Retries and dead letters could not all be searched.': '未能搜索全部重试消息和死信消息。',
