@@ -133,10 +133,10 @@ ${table(
 }
 
 /** Links to the broker, with its version and the time of its start. */
-function addressLink({ address, brokerId, stats }: Member, { to }: View): Html {
+function addressLink({ address, brokerId, stats }: Member, { to, translate }: View): Html {
   if (brokerId === null) return html`<span class="whole">${address}</span>`
   return html`<a class="whole" href="${to(`/brokers/${encodeURIComponent(address)}`)}">${address}</a>
-${stats === null ? '' : html`<small>${stats.software} ${stats.version}</small><small>${time(stats.startedMs)}</small>`}`
+${stats === null ? '' : html`<small>${stats.software} ${stats.version}</small><small>${translate('started')} ${time(stats.startedMs)}</small>`}`
 }
 
 function days(
