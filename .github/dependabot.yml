@@ -11,12 +11,13 @@ updates:
     ignore:
       # The AMQP gateway checks the hashes of its private functions.
       - dependency-name: rhea
-      # Their newer releases need Node.js 22.
+      # Their releases from January 2027 on need Node.js 22.
       - dependency-name: '@aws-sdk/*'
       - dependency-name: '@smithy/*'
-      - dependency-name: '@hono/node-server'
-        update-types: ['version-update:semver-major']
+      # Their next major versions are not for Node.js 20.15.
       - dependency-name: '@peculiar/x509'
+        update-types: ['version-update:semver-major']
+      - dependency-name: '@types/node'
         update-types: ['version-update:semver-major']
   - package-ecosystem: github-actions
     directory: /

@@ -8,7 +8,7 @@ import {
   type Type,
   type TypeReference,
   type UnionType
-} from 'typescript/unstable/sync'
+} from 'typescript/sync'
 
 const PROJECT = resolve('test/docs/tsconfig.commands.json')
 const WIDTH = 110
@@ -83,7 +83,9 @@ function textOf(shape: Shape, indent = ''): string {
 export function resultShapes(): Map<string, string> {
   const api = new API({ cwd: process.cwd() })
   try {
-    const { checker } = api.updateSnapshot({ openProjects: [PROJECT] }).getProject(PROJECT)!
+    const { checker } = api
+      .createSnapshot({ openProjects: [PROJECT] })
+      .getConfiguredProject(PROJECT)!
     const shapes = new Map<string, string>()
     for (const folder of ['src/admin', 'src/launch/commands'])
       for (const file of readdirSync(folder, { recursive: true, encoding: 'utf8' })) {

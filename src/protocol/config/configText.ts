@@ -1,4 +1,4 @@
-import { parsePropertiesFile } from './propertiesFile.ts'
+import { getProperties } from 'properties-file'
 
 /**
  * Formats the body of GET_BROKER_CONFIG and GET_NAMESRV_CONFIG: `key=value` lines without escapes,
@@ -30,5 +30,6 @@ export const ConfigBody = {
 export const SettingsBody = {
   encode: ConfigBody.encode,
   decode: (body: Buffer | null): ReadonlyMap<string, string> =>
-    parsePropertiesFile(String(body ?? '')).entries
+    // The parser of files keeps line numbers, and would enlarge the client's package.
+    new Map(Object.entries(getProperties(String(body ?? ''))))
 }

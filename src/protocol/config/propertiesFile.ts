@@ -1,5 +1,5 @@
-import { Properties } from 'properties-file'
 import { escapeKey, escapeValue } from 'properties-file/escape'
+import { Properties } from 'properties-file/parser'
 
 /** A file in the format of `java.util.Properties`. */
 export interface PropertiesFile {
@@ -20,7 +20,7 @@ export function parsePropertiesFile(content: Buffer | string): PropertiesFile {
   const parsed = new Properties(typeof content === 'string' ? content : content.toString('latin1'))
   const entries = new Map<string, string>()
   const lines = new Map<string, number>()
-  for (const property of parsed.collection) {
+  for (const property of parsed.getProperties()) {
     entries.set(property.key, property.value)
     lines.set(property.key, property.startingLineNumber)
   }
@@ -44,8 +44,8 @@ export function changePropertiesFile(
   changes: Iterable<readonly [string, string]>
 ): string {
   const newline = text.includes('\r\n') ? '\r\n' : '\n'
-  const lines = text.split(/\r?\n/)
-  const last = new Map(new Properties(text).collection.map(entry => [entry.key, entry]))
+  const lines = text.split(/\r\n?|\n/)
+  const last = new Map(new Properties(text).getProperties().map(entry => [entry.key, entry]))
   // From the end, so that earlier line numbers stay valid.
   const found: { start: number; end: number; line: string }[] = []
   let added = ''
@@ -56,8 +56,9 @@ export function changePropertiesFile(
       added += `${name}=${escapeValue(value, true)}${newline}`
     } else if (entry.value !== value) {
       const start = entry.startingLineNumber - 1
-      const indent = /^[ \t\f]*/.exec(lines[start]!)![0]
-      const line = `${indent}${name}${entry.separator || '='}${escapeValue(value, true)}`
+      const separator =
+        entry.separatorLeading + (entry.separatorChar ?? '') + entry.separatorTrailing
+      const line = `${entry.leadingWhitespace}${name}${separator || '='}${escapeValue(value, true)}`
       found.push({ start, end: entry.endingLineNumber, line })
     }
   }

@@ -16,6 +16,10 @@ t.test('a changed properties file', async t => {
   const change = (text: string, ...changes: [string, string][]): string =>
     changePropertiesFile(text, changes)
 
+  t.test('counts a carriage return as the end of a line, as Java does', async t => {
+    t.equal(changePropertiesFile('a=1\rb=2\nc=3\n', [['b', '4']]), 'a=1\nb=4\nc=3\n')
+  })
+
   t.test('keeps comments, order and separators', async t => {
     const text = '# ours\nlistenPort = 10911\n\n! old\n  brokerName:a\nbrokerIP1 10.0.0.1\n'
     t.equal(
