@@ -11,6 +11,12 @@ import { serving, startBroker, until } from './helpers.ts'
 import { PopClient } from './popClient.ts'
 
 const FOLDER = 'test/vectors/store'
+/** The feature level at which each store was recorded. */
+const LEVELS: Readonly<Record<string, number>> = {
+  'ledgermq-0.3.0.tgz': 3,
+  'ledgermq-0.4.0.tgz': 3,
+  'ledgermq-0.5.0.tgz': 4
+}
 const releases = readdirSync(FOLDER).filter(name => name.startsWith('ledgermq-'))
 t.ok(releases.length > 0, 'there is a store')
 
@@ -62,7 +68,9 @@ for (const name of releases) {
       const status = await runMqadmin([...words, '-b', broker.address], io)
       return `${status} ${out}`
     }
-    t.match(await mqadmin('raftStatus'), /#Feature level 3, .*\n.* run mqadmin upgradeFeatureLevel/)
+    const level = LEVELS[name]!
+    const advice = level < FEATURE_LEVEL_MAX ? ', .*\n.* run mqadmin upgradeFeatureLevel' : ''
+    t.match(await mqadmin('raftStatus'), new RegExp(`#Feature level ${level}${advice}`))
     t.match(await mqadmin('upgradeFeatureLevel', '-l', '99'), /^1 .*feature levels up to/)
     t.match(await mqadmin('upgradeFeatureLevel'), /^0 .*the feature level is/)
     t.equal(store.featureLevel.current, FEATURE_LEVEL_MAX)
