@@ -139,7 +139,7 @@ export function joinTypes(entry, packageNames = {}) {
     ...[...globals].map(name => GLOBALS[name]),
     ...names.values(),
     ...augmentations,
-    `export { ${list.sort().join(', ')} };\n`
+    `export { ${list.sort((a, b) => (a < b ? -1 : 1)).join(', ')} };\n`
   ].join('')
 }
 

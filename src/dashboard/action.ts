@@ -1,5 +1,6 @@
 import { z } from 'zod'
 import type { Command } from '../admin/index.ts'
+import { compareText } from '../protocol/index.ts'
 import type { PageQuery } from './page.ts'
 import type { ClusterSource } from './source.ts'
 import type { Text, Translate } from './texts/texts.ts'
@@ -137,7 +138,7 @@ export const locationField = labelled(
 /** Returns the values of `locationField`, with clusters first so that they are the default. */
 export async function locations(source: ClusterSource): Promise<readonly string[]> {
   const { clusters } = await source.clusters()
-  const names = [...clusters.keys()].sort()
+  const names = [...clusters.keys()].sort(compareText)
   const single = names.flatMap(cluster =>
     (clusters.get(cluster) ?? []).map(broker => `${cluster}/${broker}`)
   )

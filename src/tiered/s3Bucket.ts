@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto'
 import type { S3Client, ServerSideEncryption } from '@aws-sdk/client-s3'
 import { backoffMs, endOfTick, type HttpResponse, pause, reasonOf } from '../platform/index.ts'
+import { compareText } from '../protocol/index.ts'
 import { type Bucket, BucketError, NOT_ENCRYPTED, scatter } from './bucket.ts'
 import { type Exchange, loadS3Sdk, S3Connection, type S3Options, type S3Sdk } from './s3Client.ts'
 
@@ -68,7 +69,7 @@ export class S3Bucket implements Bucket {
       }
       token = next
     }
-    return [...names].sort()
+    return [...names].sort(compareText)
   }
 
   async read(name: string): Promise<Buffer> {

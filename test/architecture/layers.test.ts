@@ -2,6 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { posix } from 'node:path'
 import t from 'tap'
+import { compareText } from '../../src/protocol/index.ts'
 
 interface Layered {
   /** Files at the top of the module that every layer may import. They import no layer. */
@@ -85,7 +86,10 @@ for (const [module, { shared, layers, wiring }] of Object.entries<Layered>(MODUL
     wiring.includes(path) ? layers.length : layers.indexOf(path.split('/')[0]!)
 
   t.test(`${module} consists of its layers`, async t => {
-    t.strictSame(readdirSync(`src/${module}`).sort(), [...shared, ...layers, ...wiring].sort())
+    t.strictSame(
+      readdirSync(`src/${module}`).sort(),
+      [...shared, ...layers, ...wiring].sort(compareText)
+    )
   })
 
   t.test(`no import in ${module} points to a higher layer, not even that of a type`, async t => {
@@ -115,7 +119,7 @@ t.test('the tests of the broker mirror its layers', async t => {
   const folders = readdirSync('test/broker', { withFileTypes: true }).filter(entry =>
     entry.isDirectory()
   )
-  t.strictSame(folders.map(({ name }) => name).sort(), [...MODULES.broker.layers].sort())
+  t.strictSame(folders.map(({ name }) => name).sort(), [...MODULES.broker.layers].sort(compareText))
 })
 
 t.test('few files name the whole broker', async t => {

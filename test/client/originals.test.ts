@@ -27,7 +27,7 @@ import {
   TraceMessageKind,
   TraceOutcome
 } from '../../src/client/trace/traceRecords.ts'
-import { MessageSysFlag } from '../../src/protocol/index.ts'
+import { compareText, MessageSysFlag } from '../../src/protocol/index.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 
 /** Made with RocketMQ's Java client 5.3.3; 4.9.8 divides queues in the same way. */
@@ -174,7 +174,7 @@ t.test('slow and failing broker groups are left out for a while', async t => {
   const choose = roundRobin(0, faults)
   const chosen = (avoid: string | null = null): string => {
     const names = Array.from({ length: 6 }, () => choose(queues, avoid).brokerName)
-    return [...new Set(names)].sort().join('')
+    return [...new Set(names)].sort(compareText).join('')
   }
   t.equal(chosen(), 'abc')
   t.equal(chosen('a'), 'bc', 'not the one that just failed')

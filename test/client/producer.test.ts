@@ -5,6 +5,7 @@ import { Producer, type ProducerOptions, PushConsumer } from '../../src/client/i
 import { pause, silentLogger } from '../../src/platform/index.ts'
 import {
   BatchReader,
+  compareText,
   decodeProperties,
   isOneway,
   type RemotingCommand,
@@ -95,12 +96,15 @@ t.test(
     for (const { extFields } of brokers[0]!.sends) {
       counts.set(extFields!['e']!, (counts.get(extFields!['e']!) ?? 0) + 1)
     }
-    t.strictSame([...counts].sort(), [
-      ['0', 2],
-      ['1', 2],
-      ['2', 2],
-      ['3', 2]
-    ])
+    t.strictSame(
+      [...counts].sort((a, b) => compareText(`${a}`, `${b}`)),
+      [
+        ['0', 2],
+        ['1', 2],
+        ['2', 2],
+        ['3', 2]
+      ]
+    )
     const queue = { topic: 'T', brokerName: 'b', queueId: 2 }
     t.strictSame((await producer.send({ topic: 'T', body: 'x' }, { queue })).queue, queue)
     const selected = await producer.send(

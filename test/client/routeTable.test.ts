@@ -4,7 +4,13 @@ import type { NameServers } from '../../src/client/cluster/nameServers.ts'
 import { Outages } from '../../src/client/cluster/outages.ts'
 import { RouteCache } from '../../src/client/cluster/routeCache.ts'
 import { silentLogger } from '../../src/platform/index.ts'
-import { BrokerData, ResponseCode, response, TopicRouteData } from '../../src/protocol/index.ts'
+import {
+  BrokerData,
+  compareText,
+  ResponseCode,
+  response,
+  TopicRouteData
+} from '../../src/protocol/index.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 
 const outages = new Outages(new FakeClock(), silentLogger)
@@ -73,7 +79,7 @@ t.test('a deleted topic is no longer polled, unless it is used or subscribed to'
     await new Promise(resolve => setImmediate(resolve))
     if (poll === 19) t.strictSame(evicted, [], 'a name server may lose a topic for a while')
   }
-  t.strictSame([...polled].sort(), ['Kept', 'Subscribed', 'Used'])
+  t.strictSame([...polled].sort(compareText), ['Kept', 'Subscribed', 'Used'])
   t.strictSame(new Set(evicted), new Set(['Deleted', 'Mistyped']))
   t.equal(routes.known('Deleted'), null)
   t.ok(routes.known('Used'))

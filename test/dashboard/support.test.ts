@@ -126,7 +126,10 @@ t.test('the console shows what needs a person, and resolves it exactly once', as
     await act('discardDeadLetters', { group: 'billing' })
     t.strictSame(await findings('deadLetters'), [])
     await act('resendDeadLetters', of(2))
-    t.strictSame((await got.reach(9)).slice(5).sort(), [1, 2, 3, 4])
+    t.strictSame(
+      (await got.reach(9)).slice(5).sort((a, b) => a - b),
+      [1, 2, 3, 4]
+    )
     t.match(await console.text('/groups/billing'), '5, set by its consumers')
   })
 

@@ -6,7 +6,12 @@ import { connect } from '../../src/client/index.ts'
 import { GatewayHome, GroupValues } from '../../src/client/parts.ts'
 import { GatewayStorages, NO_HOST } from '../../src/gateway/index.ts'
 import { TLS_DEFAULTS } from '../../src/platform/index.ts'
-import { GatewayTopic, retainedSpace, SESSIONS_SPACE } from '../../src/protocol/index.ts'
+import {
+  compareText,
+  GatewayTopic,
+  retainedSpace,
+  SESSIONS_SPACE
+} from '../../src/protocol/index.ts'
 import * as jms from '../amqp/amqpClient.ts'
 import { eventually, platform } from '../broker/helpers.ts'
 import { backendOf, Collector, producerOf, startCluster } from '../client/cluster.ts'
@@ -162,7 +167,7 @@ t.test('JMS subscriptions and temporary queues outlive their broker group', asyn
   await jms.send(news, { body: 'after' })
   await jms.send(connection.open_sender(replies.source.address), { body: 'reply' })
   await eventually(async () => got.size === 4)
-  t.strictSame([...got].sort(), ['after', 'before', 'during', 'reply'])
+  t.strictSame([...got].sort(compareText), ['after', 'before', 'during', 'reply'])
 })
 
 t.test('a gateway finishes an abandoned move, and a late copy changes nothing', async t => {

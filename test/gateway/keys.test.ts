@@ -1,5 +1,6 @@
 // tier: default
 import t from 'tap'
+import { compareText } from '../../src/protocol/index.ts'
 import * as amqp from '../amqp/amqpClient.ts'
 import { Collector, startCluster } from '../client/cluster.ts'
 import * as mqtt from '../mqtt/mqttClient.ts'
@@ -30,7 +31,7 @@ class Workshop {
   }
 }
 
-const IN_ORDER = { together: [], byKey: [...LINES].sort() }
+const IN_ORDER = { together: [], byKey: [...LINES].sort(compareText) }
 
 t.test('consumers at two gateways get each key in order, one message at a time', async t => {
   const cluster = await startCluster(t, 1)

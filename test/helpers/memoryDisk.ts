@@ -7,6 +7,7 @@ import {
   type DiskSpace,
   type FileInfo
 } from '../../src/platform/index.ts'
+import { compareText } from '../../src/protocol/index.ts'
 import { generator } from './generator.ts'
 
 const SECTOR_BYTES = 512
@@ -218,7 +219,7 @@ export class MemoryDisk {
   }
 
   paths(): string[] {
-    return [...this.#files.keys()].sort()
+    return [...this.#files.keys()].sort(compareText)
   }
 
   usedBytes(): number {

@@ -2,6 +2,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { compareText } from '../../src/protocol/index.ts'
 import { freePort } from '../helpers/freePorts.ts'
 import { thorough } from '../helpers/needs.ts'
 import { MqttClient } from '../mqtt/mqttClient.ts'
@@ -67,7 +68,7 @@ t.test("a device's delivery guarantees survive its gateway and the broker", asyn
     // Acknowledged right before the gateway died: QoS 1 allows a repetition.
     if (text !== 'seen') texts.add(text)
   }
-  t.strictSame([...texts].sort(), ['kept', 'one', 'two'])
+  t.strictSame([...texts].sort(compareText), ['kept', 'one', 'two'])
   const late = new MqttClient(t, second.port)
   await late.connect({ clientId: 'late' })
   await late.subscribe('Line/#')

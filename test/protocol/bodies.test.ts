@@ -14,6 +14,7 @@ import {
   ConsumerRunningInfo,
   ConsumeStats,
   ConsumeStatsList,
+  compareText,
   configText,
   DelayOffsetSerializeWrapper,
   decodeCommand,
@@ -468,17 +469,20 @@ t.test('properties files follow the rules of java.util.Properties', async t => {
     'a = 2'
   ].join('\r\n')
   const { entries, lines } = parsePropertiesFile(text)
-  t.strictSame([...entries].sort(), [
-    ['a', '2'],
-    ['b', 'x y'],
-    ['bare', ''],
-    ['brokerName', 'a '],
-    ['c', '3'],
-    ['empty', ''],
-    ['key:with=marks', 'v'],
-    ['long', 'one two'],
-    ['u', 'ä\n\t\\']
-  ])
+  t.strictSame(
+    [...entries].sort((a, b) => compareText(`${a}`, `${b}`)),
+    [
+      ['a', '2'],
+      ['b', 'x y'],
+      ['bare', ''],
+      ['brokerName', 'a '],
+      ['c', '3'],
+      ['empty', ''],
+      ['key:with=marks', 'v'],
+      ['long', 'one two'],
+      ['u', 'ä\n\t\\']
+    ]
+  )
   t.equal(lines.get('a'), 13)
   t.equal(lines.get('u'), 9)
   t.equal(

@@ -14,10 +14,7 @@ import type { ExtensionRequest, PreparedMessage } from '../message/outgoing.ts'
 
 /** RocketMQ's status of a stored message. */
 export type SendStatus =
-  | 'SEND_OK'
-  | 'FLUSH_DISK_TIMEOUT'
-  | 'FLUSH_SLAVE_TIMEOUT'
-  | 'SLAVE_NOT_AVAILABLE'
+  'SEND_OK' | 'FLUSH_DISK_TIMEOUT' | 'FLUSH_SLAVE_TIMEOUT' | 'SLAVE_NOT_AVAILABLE'
 
 /** Result of a send. */
 export interface SendResult {

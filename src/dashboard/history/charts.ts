@@ -1,4 +1,5 @@
 import { z } from 'zod'
+import { compareText } from '../../protocol/index.ts'
 import { progressOf } from '../groups/groups.ts'
 import type { PageQuery } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
@@ -75,7 +76,7 @@ export async function loadCharts(source: ClusterSource, query: PageQuery): Promi
   const behind = (await progressOf(source, { of: () => '' })).filter(({ lag }) => lag > 0)
   return {
     lags: behind.slice(0, TOP).map(({ name, lag }) => ({ name, lag })),
-    brokers: [...brokers.keys()].sort(),
+    brokers: [...brokers.keys()].sort(compareText),
     topics: await source.history.top('topic', 'in', toMs, TOP),
     groups: await source.history.top('group', 'lag', toMs, TOP)
   }

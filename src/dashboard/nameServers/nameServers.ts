@@ -1,6 +1,7 @@
 import { html } from 'hono/html'
 import { z } from 'zod'
 import { reasonOf } from '../../platform/index.ts'
+import { compareText } from '../../protocol/index.ts'
 import { type Action, action, labelled, nameField } from '../action.ts'
 import { page, type View } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
@@ -68,7 +69,7 @@ async function rowOf(source: ClusterSource, nameServers: string): Promise<Row> {
   const { sources } = source
   const its = sources.find(nameServers) ?? source
   const known = await its.clusters().then(
-    ({ clusters }) => ({ clusters: [...clusters.keys()].sort(), problem: '' }),
+    ({ clusters }) => ({ clusters: [...clusters.keys()].sort(compareText), problem: '' }),
     (error: unknown) => ({ clusters: [], problem: reasonOf(error) })
   )
   return {

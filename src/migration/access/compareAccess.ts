@@ -8,6 +8,7 @@ import {
   reasonOf,
   TLS_DEFAULTS
 } from '../../platform/index.ts'
+import { compareText } from '../../protocol/index.ts'
 import { hasPlainAcl, type PlainAccount, readPlainAcl } from '../live/accounts.ts'
 import type { RemoteBroker } from '../live/remoteBroker.ts'
 import type { Findings } from '../verify/findings.ts'
@@ -142,5 +143,7 @@ async function grantDifferences(
 /** Formats a value or list, regardless of its order and of how it spells the default. */
 function grantText(value: unknown): string {
   const entries = [value ?? []].flat().map(entry => String(entry).replaceAll(' ', ''))
-  return [...new Set(entries.filter(entry => !/^(|~|null|DENY)$/.test(entry)))].sort().join(' ')
+  return [...new Set(entries.filter(entry => !/^(|~|null|DENY)$/.test(entry)))]
+    .sort(compareText)
+    .join(' ')
 }

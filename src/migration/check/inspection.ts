@@ -4,6 +4,7 @@ import {
   ClusterInfo,
   ConsumerConnection,
   type Credentials,
+  compareText,
   KVTable,
   languageName,
   ProducerTableInfo,
@@ -77,7 +78,7 @@ export async function findOldBrokers(
     try {
       const body = await at(nameServer.trim()).request(RequestCode.GET_BROKER_CLUSTER_INFO)
       const group = ClusterInfo.decode(body).brokerAddrTable.get(settings.get('brokerName') ?? '')
-      members = [...(group?.brokerAddrs.values() ?? [])].sort()
+      members = [...(group?.brokerAddrs.values() ?? [])].sort(compareText)
     } catch (error) {
       failures.push(reasonOf(error))
       continue

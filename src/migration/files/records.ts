@@ -24,10 +24,7 @@ const LEDGER_MAGIC_MAX = 3
  * file. `null`: more bytes are needed. `end`: no complete record is here.
  */
 export type RecordStep =
-  | { messageAt: number | null; next: number }
-  | { blankEnd: number }
-  | 'end'
-  | null
+  { messageAt: number | null; next: number } | { blankEnd: number } | 'end' | null
 
 /** Reads the record at `at`. `position` is its log position, which a message also contains. */
 export type RecordReader = (bytes: Buffer, at: number, position: number) => RecordStep

@@ -6,6 +6,7 @@ import { forEachConcurrently } from '../../platform/index.ts'
 import {
   type AclInfo,
   AclInfos,
+  compareText,
   parseLenientJson,
   RequestCode,
   ResponseCode,
@@ -92,8 +93,8 @@ export function hasUser({ auth }: Dependencies, user: UserInfo): boolean {
 export function rulesOf(acl: AclInfo | undefined): Set<string> {
   const rules = (acl?.policies ?? []).flatMap(({ policyType, entries }) =>
     entries.map(({ resource, actions, sourceIps, decision }) => {
-      const words = [policyType ?? 'Custom', decision, ...[...actions].sort()]
-      return `${resource} ${words.join(' ').toLowerCase()} ${[...sourceIps].sort()}`
+      const words = [policyType ?? 'Custom', decision, ...[...actions].sort(compareText)]
+      return `${resource} ${words.join(' ').toLowerCase()} ${[...sourceIps].sort(compareText)}`
     })
   )
   return new Set(rules)

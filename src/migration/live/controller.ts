@@ -1,6 +1,7 @@
 /** Requests that are specific to a replica group in controller mode (RocketMQ 5.1.1 or later). */
 import { type Clock, pause, reasonOf } from '../../platform/index.ts'
 import {
+  compareText,
   EpochEntryCache,
   HARuntimeInfo,
   parseLenientJson,
@@ -74,7 +75,7 @@ export async function readReplicas(settings: Settings, at: Connect): Promise<Rep
           candidates: inSyncReplicas.flatMap(({ brokerAddress, alive }) =>
             alive === true && brokerAddress !== masterAddress ? brokerAddress : []
           ),
-          addresses: [...new Set(replicas)].sort()
+          addresses: [...new Set(replicas)].sort(compareText)
         }
       problems.push(`${leader.address} does not know it`)
     } catch (error) {

@@ -19,13 +19,7 @@ import { MessageProperty } from './properties.ts'
  * Moves that stay in one log and change no topic, as for retention, copy the bytes unchanged.
  */
 export type StoreReason =
-  | 'retry'
-  | 'deadLetter'
-  | 'clientRetry'
-  | 'rateLimit'
-  | 'resend'
-  | 'copy'
-  | 'relocation'
+  'retry' | 'deadLetter' | 'clientRetry' | 'rateLimit' | 'resend' | 'copy' | 'relocation'
 
 type Row = Readonly<Record<StoreReason, 'keep' | 'drop'>>
 

@@ -26,8 +26,7 @@ export const CONSUMERS: ReadonlyMap<number, Pick<ConsumerProfile, 'isPush' | 'is
 
 /** Profile of a client, derived from its settings. */
 export type ClientProfile =
-  | { readonly group: null; readonly topics: readonly string[] }
-  | ConsumerProfile
+  { readonly group: null; readonly topics: readonly string[] } | ConsumerProfile
 
 export interface ConsumerProfile {
   readonly group: string

@@ -224,12 +224,7 @@ export type Membership = 'voter' | 'learner' | 'waiting' | 'removed'
 export type RoleName = 'follower' | 'preCandidate' | 'candidate' | 'leader' | 'stopped'
 
 export type ProposalRejection =
-  | 'notLeader'
-  | 'notReady'
-  | 'transferring'
-  | 'busy'
-  | 'diskFull'
-  | 'tooLarge'
+  'notLeader' | 'notReady' | 'transferring' | 'busy' | 'diskFull' | 'tooLarge'
 
 /**
  * Each effect may be executed immediately, in order: the core itself holds back whatever must wait

@@ -51,13 +51,7 @@ export type AppendFailure = 'timeout' | 'notLeader' | 'notStarted'
  * shutting down.
  */
 export type AppendRejection =
-  | 'notLeader'
-  | 'busy'
-  | 'diskFull'
-  | 'tooLarge'
-  | 'illegal'
-  | 'topicDeleted'
-  | 'stopped'
+  'notLeader' | 'busy' | 'diskFull' | 'tooLarge' | 'illegal' | 'topicDeleted' | 'stopped'
 
 /** Above a batch of the largest messages, and below the limit of an entry (16 MiB). */
 export const APPEND_BYTES_MAX = 12 * 1024 * 1024

@@ -11,6 +11,7 @@
  * shared by all backups, and may overlap: committed bytes never change.
  */
 import { crc32 } from 'node:zlib'
+import { compareText } from '../../protocol/index.ts'
 import type { BackupTarget } from './backupTarget.ts'
 import { readIfExists } from './verify.ts'
 
@@ -84,7 +85,7 @@ export function statePart(point: BackupPoint, ...[first, end, attempt, crc]: Row
 
 /** Returns the numbers of each listed name that has at least two, ascending. */
 export async function numbersIn(target: BackupTarget, folder: string): Promise<number[][]> {
-  const names = [...(await target.list(folder))].sort()
+  const names = [...(await target.list(folder))].sort(compareText)
   return names.map(numbersOf).filter(({ length }) => length >= 2)
 }
 

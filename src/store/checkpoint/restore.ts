@@ -5,7 +5,7 @@
 
 import { join } from 'node:path'
 import type { Disk, Logger } from '../../platform/index.ts'
-import { getInt64 } from '../../protocol/index.ts'
+import { compareText, getInt64 } from '../../protocol/index.ts'
 import type { KeyValueChange, KeyValueStore } from '../database/keyValueStore.ts'
 import { StateOpenError } from '../database/keyValueStore.ts'
 import type { ScrubRecord } from '../database/tablesCodec.ts'
@@ -27,10 +27,9 @@ export const LAST_KEY = Buffer.from([255])
  */
 const CUMULATIVE_KINDS = kindsWith(({ isCumulative }) => isCumulative === true)
 /** Record kinds of which there may be millions, in key order. Startup skips them. */
-const UNLOADED_KINDS = [
-  RecordKind.queueBlock,
-  ...kindsWith(({ load }) => load === undefined)
-].sort()
+const UNLOADED_KINDS = [RecordKind.queueBlock, ...kindsWith(({ load }) => load === undefined)].sort(
+  compareText
+)
 
 function kindsWith(matches: (type: RecordType<Tables>) => boolean): string[] {
   return [...RECORD_TYPES].flatMap(([kind, type]) => (matches(type) ? kind : [])).sort()

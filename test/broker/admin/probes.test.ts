@@ -48,7 +48,10 @@ t.test('keepalived hears of changes when they happen', async t => {
     return await statusOf(broker, '/leader/changes')
   })
   await group.kill(leader)
-  t.strictSame((await Promise.all(changes)).sort(), [200, 503])
+  t.strictSame(
+    (await Promise.all(changes)).sort((a, b) => a - b),
+    [200, 503]
+  )
 })
 
 for (const settings of [{}, { leaderAddress: '127.0.0.1:9' }])

@@ -2,7 +2,7 @@
 import t, { type Test } from 'tap'
 import { followerBrokerId } from '../../../src/broker/config/index.ts'
 import type { Broker } from '../../../src/broker/index.ts'
-import { MEMBER_LAGS, PullSysFlag, ResponseCode } from '../../../src/protocol/index.ts'
+import { compareText, MEMBER_LAGS, PullSysFlag, ResponseCode } from '../../../src/protocol/index.ts'
 import { thorough } from '../../helpers/needs.ts'
 import { Mortal } from '../../raft/node/killablePlatform.ts'
 import {
@@ -91,7 +91,11 @@ t.test('a former leader whose disk hangs redirects pulls until it has caught up'
     suggested.add((await pulling).extFields!['suggestWhichBrokerId']!)
     return wasHeld && suggested.size === 2
   })
-  t.same([...suggested].sort(), ['0', idOf(next)], 'a consumer that returns waits, and tries id 0')
+  t.same(
+    [...suggested].sort(compareText),
+    ['0', idOf(next)],
+    'a consumer that returns waits, and tries id 0'
+  )
 
   resume()
   const served = await eventually(async () => {

@@ -129,7 +129,10 @@ t.test('with one broker', async t => {
       /^the message \w+ does not match its schema: total: /
     ])
     await got.reach(2)
-    t.strictSame([...got.items].sort(), [3, 4])
+    t.strictSame(
+      [...got.items].sort((a, b) => a - b),
+      [3, 4]
+    )
     t.match(letters.items[0], { group: 'dead', message: { topic: 'Dead' } })
   })
 
@@ -423,7 +426,7 @@ t.test('with one broker', async t => {
       if (message.json() === 'a') t.match(message, { tag: 'T', keys: ['k'] })
       await resend()
     }
-    t.strictSame([...(await got.reach(2))].sort(), ['a', 'b'])
+    t.strictSame([...(await got.reach(2))].sort(compareText), ['a', 'b'])
     t.strictSame(await read(), [], 'those that were sent again are not shown again')
     const all: unknown[] = []
     for await (const { message } of mq.deadLetters('burying', { all: true })) all.push(message)

@@ -82,7 +82,10 @@ t.test('of two deliveries that complete, only one sends', async t => {
   const results = await Promise.all(
     both.map(each => each.complete({ send: [{ topic: 'Once', value: 1 }] }))
   )
-  t.strictSame(results.map(each => each.isDuplicate).sort(), [false, true])
+  t.strictSame(
+    results.map(each => each.isDuplicate).sort((a, b) => Number(a) - Number(b)),
+    [false, true]
+  )
   t.strictSame(results[0]!.messageIds, results[1]!.messageIds)
   t.equal(await waitingIn('Once'), 1)
   await t.rejects(both[0]!.complete(), /once, before the handler returns/)

@@ -2,7 +2,12 @@
 import t from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'
 import { connect } from '../../../src/client/index.ts'
-import { decodeStoredMessage, RequestCode, SCHEDULED_AT_MS } from '../../../src/protocol/index.ts'
+import {
+  compareText,
+  decodeStoredMessage,
+  RequestCode,
+  SCHEDULED_AT_MS
+} from '../../../src/protocol/index.ts'
 import { CANCELLED } from '../../../src/store/index.ts'
 import {
   halt,
@@ -66,7 +71,7 @@ t.test('jobs hold over the death of a leader', async t => {
     isDuplicate: true
   })
   const bodies = (await stored(leader, 'Once')).map(({ body }) => JSON.parse(`${body}`))
-  t.strictSame(bodies.sort(), ['before', ...keys].sort())
+  t.strictSame(bodies.sort(compareText), ['before', ...keys].sort(compareText))
 
   t.equal(await outcomeOf(timed), 'cancelled')
   t.equal(await outcomeOf(other), 'uncertain', 'the dead member may have given it out')
@@ -175,7 +180,10 @@ t.test('jobs and cancellations outlast retention and a restart', async t => {
   await until(
     () => again.store.tables.timers.count === 0 && again.store.queues.maxOffset('T', 0) > 1
   )
-  t.strictSame((await stored(again, 'T')).map(({ body }) => `${body}`).sort(), ['"kept"', '"tick"'])
+  t.strictSame((await stored(again, 'T')).map(({ body }) => `${body}`).sort(compareText), [
+    '"kept"',
+    '"tick"'
+  ])
 })
 
 t.test('accounts see and change their own jobs, and share the limit', async t => {

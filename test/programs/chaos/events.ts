@@ -7,13 +7,7 @@ import type { Call, Copy } from '../sim/calls.ts'
  * A send or a commit is an `invoke` line and one with its outcome; `unknown` may have happened or not.
  */
 export type HistoryEvent =
-  | SendEvent
-  | PositionEvent
-  | OffsetEvent
-  | FaultEvent
-  | LeaderEvent
-  | CallEvent
-  | CopyEvent
+  SendEvent | PositionEvent | OffsetEvent | FaultEvent | LeaderEvent | CallEvent | CopyEvent
 
 interface Head {
   at: number

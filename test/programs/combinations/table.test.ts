@@ -52,7 +52,7 @@ async function checkDeliveries(cell: Cell, outcome: Outcome): Promise<void> {
     )
   const inOrder = (values: string[]): string =>
     textOf(values.filter(value => outcome.unordered?.includes(value) !== true))
-  const isSame = `${found.toSorted()}` === `${expected.toSorted()}`
+  const isSame = `${found.toSorted(compareText)}` === `${expected.toSorted(compareText)}`
   if (!isSame || inOrder(found) !== inOrder(expected))
     throw new Error(`expected ${expected}, but got ${cell.delivered}`)
 }

@@ -4,6 +4,7 @@
  */
 import process from 'node:process'
 import { Command } from 'commander'
+import { compareText } from '../../../src/protocol/index.ts'
 import { run, type Scenario, scenarioOf, shrink } from './run.ts'
 
 const options = new Command('model')
@@ -43,7 +44,8 @@ async function runMany(range: string): Promise<boolean> {
     console.log(`scripts/suite.sh model --seed ${seed} # ${violation}`)
     if (options.first) return false
   }
-  for (const [name, count] of [...reached].sort()) console.log(`${count}\t${name}`)
+  for (const [name, count] of [...reached].sort(([a], [b]) => compareText(a, b)))
+    console.log(`${count}\t${name}`)
   console.log(`seeds ${first} to ${last}: ${failed} failed`)
   return failed === 0
 }

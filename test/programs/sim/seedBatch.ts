@@ -1,5 +1,6 @@
 import { fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
+import { compareText } from '../../../src/protocol/index.ts'
 import { coreCommand, usualCore } from './coreRun.ts'
 import { clusterCommand } from './minimize.ts'
 import type { RunOptions } from './plan.ts'
@@ -207,7 +208,7 @@ function add(sums: Map<string, number>, counts: Readonly<Record<string, number>>
 
 function counted(counts: ReadonlyMap<string, number>): string {
   return [...counts]
-    .sort()
+    .sort(([a], [b]) => compareText(a, b))
     .map(([name, count]) => `${name} ${count}`)
     .join(', ')
 }

@@ -360,7 +360,7 @@ async function dieOnTheWay(seed: number, power: boolean): Promise<string | null>
       // Time passes in the loop below: what waits for it must not go on when the disk is dead.
       const log = await openLog({ ...logOptions(mounted, clock), bootId: `boot-${boot}` })
       const isNew = log.firstIndex > 1
-      const tail = had > index ? had : index
+      const tail = Math.max(had, index)
       const expected = isNew ? tail : had
       if (log.faults.size > 0) throw new Error(`faults in life ${life}`)
       if (log.lastIndex !== expected)

@@ -2,6 +2,7 @@
 /** Interleaves writes, syncs and truncations at random, and checks each report against the disk. */
 import { deepStrictEqual } from 'node:assert'
 import t from 'tap'
+import { compareText } from '../../../src/protocol/index.ts'
 import { type Entry, EntryKind, type FlushMode } from '../../../src/raft/log/index.ts'
 import { type QueueOptions, StorageQueue } from '../../../src/raft/log/storageQueue.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
@@ -122,7 +123,7 @@ class Rig {
   }
 
   #begin(kind: Operation['kind']): Promise<void> {
-    const kinds = [kind, ...this.running.map(other => other.kind)].sort().join()
+    const kinds = [kind, ...this.running.map(other => other.kind)].sort(compareText).join()
     this.#expect(kinds === kind || kinds === 'sync,write', `no overlap of ${kinds} (R-D4)`)
     return new Promise((resolve, reject) => {
       const operation: Operation = {

@@ -1,6 +1,7 @@
 // tier: default
 import t from 'tap'
 import { createRealPlatform, pause } from '../../../src/platform/index.ts'
+import { compareText } from '../../../src/protocol/index.ts'
 import { leaderlessReason } from '../../../src/raft/node/leaderless.ts'
 import type { MemberStatus } from '../../../src/raft/types.ts'
 import { Cluster, until } from './cluster.ts'
@@ -53,7 +54,7 @@ t.test('the last of three members reports which ones are unreachable', async t =
   const [last, other] = cluster.followersOf(leader)
   await Promise.all([leader.kill(), other!.kill()])
   await until(() => last!.raft.leaderId === null, 'the leader to be missed')
-  const missed = [leader.id, other!.id].sort().map(id => `${id} is not connected`)
+  const missed = [leader.id, other!.id].sort(compareText).map(id => `${id} is not connected`)
   await until(
     () => last!.raft.status().leaderless === `2 of 3 voters are needed: ${missed.join('; ')}`,
     () => `both to be named, not ${last!.raft.status().leaderless}`

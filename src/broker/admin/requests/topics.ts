@@ -1,4 +1,5 @@
 import {
+  compareText,
   isForbiddenForSending,
   popRetryTopics,
   RETRY_PREFIX,
@@ -257,7 +258,7 @@ export const topicAdminHandlers: Handlers<AdminContext> = {
     ])
     for (const name of broker.store.tables.topics.keys())
       if (broker.topics.isSystem(name)) names.add(name)
-    return responseTo(request, {}, { topicList: [...names].sort() })
+    return responseTo(request, {}, { topicList: [...names].sort(compareText) })
   },
 
   /**

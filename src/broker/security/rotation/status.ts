@@ -1,6 +1,7 @@
 import { passwordDigests } from '../../../access/index.ts'
 import { authorityIds, checkTls, memberTlsSettings, reasonOf } from '../../../platform/index.ts'
 import {
+  compareText,
   namesIn,
   RequestCode,
   ResponseCode,
@@ -26,7 +27,7 @@ export function secretsStatus(broker: SecurityContext): Feature {
           keyIds: secrets.keyIds,
           activeKeyId: secrets.activeKeyId,
           outdated: secrets.outdated().length,
-          usersWithOldPassword: [...secrets.stored('authOldPasswords').keys()].sort(),
+          usersWithOldPassword: [...secrets.stored('authOldPasswords').keys()].sort(compareText),
           oldSecrets: [
             ...(acceptedKeysOf(secrets).length > 1 ? ['memberKey'] : []),
             ...(config.values.raftPreviousSecret === '' ? [] : ['raftPreviousSecret'])

@@ -11,6 +11,7 @@ import { SubscribeRoutes } from '../../../../src/broker/metadata/assignment/rout
 import { newTopic } from '../../../../src/broker/metadata/topics/index.ts'
 import { Admin, connect, publishQueues, topic } from '../../../../src/client/index.ts'
 import {
+  compareText,
   decodeRegisterBrokerBody,
   NO_REPEATS,
   OWN_VERSION,
@@ -34,7 +35,8 @@ const optionsOf = ({ cluster, client }: SimulatedGroups) => ({
   nameServers: cluster.nameServerAddresses,
   platform: client.platform
 })
-const placementsAt = ({ store }: Broker): string => [...PLACEMENTS.keys(store.tables)].sort().join()
+const placementsAt = ({ store }: Broker): string =>
+  [...PLACEMENTS.keys(store.tables)].sort(compareText).join()
 
 /** Sends as a producer that has found no route. Resolves to the response code. */
 async function send(admin: Admin, { address }: Broker, name: string, i = ''): Promise<number> {
