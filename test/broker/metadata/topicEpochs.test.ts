@@ -190,6 +190,26 @@ t.test('a delayed message does not recreate a deleted topic', async t => {
   t.strictSame(broker.store.queues.queueIds('T'), [])
 })
 
+t.test("a job from another group gets its topic's epoch here, unless it is invalid", async t => {
+  const { broker, client } = await start(t)
+  const { tables } = broker.store
+  await client.send('T', 'o')
+  const timing = { cron: '@yearly', timeZone: 'UTC' }
+  const message = { topic: 'T', queueId: -1, properties: '', body: 'MQ==' }
+  const job = { ...timing, ...message, key: 'k', owner: 'T', weight: 1, epoch: 2 ** 40 }
+  const move = (body: unknown) =>
+    client.invoke(
+      RequestCode.STORE_MOVED_JOB,
+      { nextAtMs: 2 ** 42 },
+      Buffer.from(JSON.stringify(body))
+    )
+  for (const invalid of [null, { ...job, body: 1 }, { ...job, timeZone: 'Nowhere' }])
+    t.match(await move(invalid), { remark: /invalid recurring job/ })
+  t.equal(definitionOf(tables, 'T k'), null)
+  await move(job)
+  t.strictSame(definitionOf(tables, 'T k'), { ...job, epoch: tables.topicEpochs.startOf('T') })
+})
+
 t.test('a new leader removes the jobs of a deleted topic that is back already', async t => {
   const { broker, client } = await start(t)
   const put = (key: string) =>

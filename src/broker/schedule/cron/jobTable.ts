@@ -3,6 +3,7 @@
  * the name `topic key`: its definition, and the times of its last and next tick, which each tick
  * replaces.
  */
+import { z } from 'zod'
 import {
   isApplied,
   jsonValues,
@@ -39,6 +40,27 @@ export interface JobDefinition {
   readonly weight: number
   /** Start of its topic's epoch. Absent in jobs of older versions. */
   readonly epoch?: number
+}
+
+/** Parses the JSON of a definition from another group. Throws if it has another shape. */
+export function parseDefinition(json: string): JobDefinition {
+  const text = z.string()
+  const shape = z.looseObject({
+    topic: text,
+    key: text,
+    cron: text,
+    timeZone: text,
+    startAtMs: z.number().exactOptional(),
+    endAtMs: z.number().exactOptional(),
+    missedTicks: z.enum(['once', 'skip']).exactOptional(),
+    queueId: z.int(),
+    properties: text,
+    body: text,
+    owner: text,
+    author: z.object({ account: text, host: text }).exactOptional(),
+    weight: z.int().min(0)
+  })
+  return shape.parse(JSON.parse(json))
 }
 
 /** Returns whether the job's topic was deleted, even if there is a new one with its name. */

@@ -1,4 +1,5 @@
 import { AuthError, mayUseOwned, topicNeed } from '../../../access/index.ts'
+import { reasonOf } from '../../../platform/index.ts'
 import {
   compareText,
   type Debt,
@@ -51,6 +52,7 @@ import {
   jobCount,
   jobName,
   jobNames,
+  parseDefinition,
   tickMsOf
 } from './jobTable.ts'
 import { NO_TICK_LEFT, nextTickMs, ScheduleError, ticksPerMinute } from './schedule.ts'
@@ -154,7 +156,14 @@ export class RecurringJobs implements Feature<ScheduleContext> {
       },
       STORE_MOVED_JOB: async ({ header, body }) => {
         const { term, topics, store } = this.#broker
-        const job = JSON.parse(String(body)) as JobDefinition
+        let job: JobDefinition
+        try {
+          job = parseDefinition(String(body))
+          // A schedule that this group cannot evaluate would fail at each tick.
+          ticksPerMinute(job)
+        } catch (error) {
+          return response(ResponseCode.MESSAGE_ILLEGAL, `invalid recurring job: ${reasonOf(error)}`)
+        }
         if (this.#validator.isFenced) return response(FENCED.code, FENCED.remark)
         if (topics.find(job.topic) === undefined)
           return response(ResponseCode.TOPIC_NOT_EXIST, noTopic(job.topic).remark)
