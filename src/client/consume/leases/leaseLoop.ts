@@ -37,9 +37,9 @@ export class LeaseLoop extends ReceiveLoop {
   #subscription: Subscription
   /** The pop whose response is missing. The broker resends its messages for the same id. */
   #attempt: Attempt | null = null
-  /** Whether the last pop found messages. */
+  /** Whether the last pop or notification found messages. */
   #isBusy = false
-  /** Whether it was full. */
+  /** Whether the last pop was full. */
   #hasBacklog = false
   #isPolling = false
 
@@ -95,7 +95,11 @@ export class LeaseLoop extends ReceiveLoop {
     const needsPermits = (options.ratePerSecond ?? options.globalConcurrency) !== null
     const mayWait = !needsPermits && service.loops === 1
     const isRepeated = this.#attempt !== null
-    if (!mayWait && !this.#isBusy && !isRepeated && !(await this.#notified())) return
+    if (!mayWait && !this.#isBusy && !isRepeated) {
+      // The result is kept, because busy loops take the free handlers during each such request.
+      this.#isBusy = await this.#notified()
+      if (!this.#isBusy) return
+    }
     // A broker group that stops responding must not hold all handlers.
     const share = Math.min(Math.ceil(options.concurrency / service.loops), BULK_POP_MESSAGES_MAX)
     const desired = Math.min(service.free, share)
