@@ -1,6 +1,8 @@
 // tier: default
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
+import process from 'node:process'
 import t, { type Test } from 'tap'
 import { HttpClient } from '../../src/platform/index.ts'
 
@@ -28,7 +30,7 @@ async function start(t: Test, responses: number) {
     await new Promise(setImmediate)
     return status
   }
-  return { send, sockets }
+  return { send, sockets, client, url }
 }
 
 t.test('only a write fails when the server closes a reused connection', async t => {
@@ -48,4 +50,16 @@ t.test('an unused connection is closed before the server would close it', async 
   await send('PUT')
   await once(sockets[0]!, 'close')
   t.equal(await send('PUT'), 200)
+})
+
+t.test('a proxy has as long for a tunnel as a server for a response', async t => {
+  const { client, url } = await start(t, 0)
+  t.intercept(process, 'env', { value: { HTTPS_PROXY: url.href } })
+  const opened: Socket[] = []
+  const record = (event: unknown): void => void opened.push((event as { socket: Socket }).socket)
+  subscribe('net.client.socket', record)
+  t.teardown(() => void unsubscribe('net.client.socket', record))
+  const request = { method: 'GET', url: new URL('https://bucket.invalid'), headers: {} }
+  await t.rejects(client.request(request), /CONNECT/)
+  t.ok(opened.some(({ timeout }) => timeout === 15_000))
 })

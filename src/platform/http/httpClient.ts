@@ -152,9 +152,12 @@ export class HttpClient {
       ca: this.#ca,
       lookup: cachedLookup()
     }
-    const agent =
-      this.#agents.get(key) ??
-      (Proxied === null ? new Direct(options) : new Proxied(proxy, options))
+    const known = this.#agents.get(key)
+    if (known !== undefined) return known
+    const proxied = Proxied === null ? null : new Proxied(proxy, options)
+    // Otherwise the limit for unused connections would also end the wait for a tunnel.
+    if (proxied !== null) proxied.connectOpts.timeout = IDLE_TIMEOUT_MS
+    const agent = proxied ?? new Direct(options)
     this.#agents.set(key, agent)
     return agent
   }
