@@ -34,6 +34,7 @@ t.test("a command's help needs no other option, and ends with its example", asyn
     t.match(help, { status: 0, text: `\nExample:\n  mqadmin ${name} ${example}\n` })
     t.strictSame(await mqadmin(...exampleOf(name), '-h'), help)
     t.match(example, /^[\w ,./:=@-]+$/, 'a shell splits it as the tests do')
+    t.notMatch(example, /(^| )(-y|--confirm|--force)\b/, 'pasting it skips no dry run')
   }
 })
 

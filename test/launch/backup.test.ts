@@ -157,7 +157,7 @@ t.test('a running group is backed up, and restored as it was, to the last messag
     done(t, 'backup', '-b', leader.address, '-d', position, ...more)
   const restored = async (name: string, ...more: string[]): Promise<string> => {
     const file = await configFile(root, name)
-    await done(t, ...exampleOf('restore', { d: position, c: file }), ...more)
+    await done(t, ...exampleOf('restore', { d: position, c: file }), '-y', ...more)
     return join(root, name)
   }
 

@@ -60,7 +60,7 @@ async function imported(t: Test, archive: string): Promise<{ root: string; broke
   const file = join(directory, 'new.conf')
   const lines = Object.entries(settings).map(([key, value]) => `${key}=${value}\n`)
   await platform.disk.writeFileAtomic(file, Buffer.from(lines.join('')))
-  t.match(await mqadmin(...exampleOf('importStore', { s: root, c: file })), { status: 0 })
+  t.match(await mqadmin(...exampleOf('importStore', { s: root, c: file }), '-y'), { status: 0 })
   const broker = await startBroker(t, settings)
   await serving(broker)
   return { root, broker }

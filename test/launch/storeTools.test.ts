@@ -181,7 +181,7 @@ t.test('a new group is created from one store, after a report of what may be mis
   const again = (await mqadmin('checkStore', '-p', directory)).out
   const ofLog = (text: string): string => text.slice(0, text.indexOf('state:'))
   t.equal(ofLog(again), ofLog(before), 'nothing was changed')
-  const done = await mqadmin(...exampleOf('raftRestore', { p: directory, a: RESTORE[3] }))
+  const done = await mqadmin(...exampleOf('raftRestore', { p: directory, a: RESTORE[3] }), '-y')
   t.equal(done.status, 0, done.err)
   const after = (await mqadmin('checkStore', '-p', directory)).out
   const identity = /uid (\w+), cluster (\w+)/

@@ -161,7 +161,7 @@ export const restore = command({
   name: 'restore',
   description:
     'Create a new broker from a backup. It is the first member of a new group: see docs/operating/backup.md.',
-  example: '-d /var/backups/ledgermq -c /etc/ledgermq/broker.conf -y',
+  example: '-d /var/backups/ledgermq -c /etc/ledgermq/broker.conf',
   options: {
     directory: required('d', `the backup location, or objectStoreBucket: ${LOCATION_HELP}`),
     configFile: required(

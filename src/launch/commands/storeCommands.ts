@@ -88,7 +88,7 @@ export const raftRestoreCommand = command({
   name: 'raftRestore',
   description:
     'Create a new group from one stopped broker of a group whose other disks are lost. Last resort: see docs/operating/raft.md.',
-  example: '-p /var/lib/ledgermq/store -i n0 -a 10.0.0.11:40911 -y',
+  example: '-p /var/lib/ledgermq/store -i n0 -a 10.0.0.11:40911',
   options: {
     ...PATH,
     selfId: required('i', 'Id of this broker in the group (dLegerSelfId).'),
@@ -131,7 +131,7 @@ export const importStoreCommand = command({
   name: 'importStore',
   description:
     'Import messages, topics, groups and offsets of a stopped RocketMQ broker into the store of a new one: see docs/start/migration.md.',
-  example: '-s /home/rocketmq/store -c /etc/ledgermq/broker.conf -y',
+  example: '-s /home/rocketmq/store -c /etc/ledgermq/broker.conf',
   options: {
     source: required('s', 'storePathRootDir of the RocketMQ broker. It is not modified.'),
     commitLog: value(
