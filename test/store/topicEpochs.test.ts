@@ -4,7 +4,9 @@ import t from 'tap'
 import { newTopic } from '../../src/broker/metadata/topics/index.ts'
 import { createRealPlatform } from '../../src/platform/index.ts'
 import { SystemTopic } from '../../src/protocol/index.ts'
+import { LAST_BACKUP } from '../../src/store/append/topicChanges.ts'
 import { dumpState, loadState } from '../../src/store/checkpoint/stateDump.ts'
+import { FOREIGN_DISTANCE } from '../../src/store/epochs/epochs.ts'
 import { DELETED_TOPICS_MAX } from '../../src/store/epochs/topicEpochs.ts'
 import type { Command } from '../../src/store/tables/commands.ts'
 import { createTables } from '../../src/store/tables/tables.ts'
@@ -74,4 +76,16 @@ t.test('a member that rebuilds its queues from a snapshot finds the same epoch',
     ]
   )
   await built.store.stop()
+})
+
+t.test('after a backup, a recreated topic begins beyond the distance of a branch', async t => {
+  const { store } = await openLeader(t.testdir())
+  const put = { type: 'putTopic', topic: newTopic('T', 1) } as const
+  await store.execute(put)
+  const end = (await send(store, message('T', 0, 'old'))).queueOffset + 1
+  await store.execute(LAST_BACKUP.put('last', 1))
+  await store.execute({ type: 'deleteTopic', topic: 'T' })
+  await store.execute(put)
+  t.ok((await send(store, message('T', 0, 'new'))).queueOffset - end > FOREIGN_DISTANCE)
+  await store.stop()
 })

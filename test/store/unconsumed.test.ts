@@ -1,6 +1,8 @@
 // tier: fast
 /** Compares the losses of every possible trim of two queues with a count of single messages. */
 import t from 'tap'
+import { newTopic } from '../../src/broker/metadata/topics/index.ts'
+import { popRetryTopics } from '../../src/protocol/index.ts'
 import {
   type CountingHost,
   firstUnconsumed,
@@ -81,3 +83,12 @@ for (const groups of [
       groups.b < MESSAGES ? { T: 1, Unread: 0 } : { Unread: 0 }
     )
   })
+
+t.test('a POP retry topic belongs to its group before that has read it', async t => {
+  const host = hostWith({ a: MESSAGES })
+  const names = popRetryTopics('T', 'a')
+  for (const topicName of names)
+    host.tables.apply({ type: 'putTopic', topic: newTopic(topicName, 1) }, 0, 0, 0)
+  Object.assign(host.readable, { topics: () => names })
+  t.strictSame([...(await firstUnconsumed(host, (_topic, group) => group))], [['a', 0]])
+})

@@ -24,11 +24,14 @@ export const TESTS = [
   'test/broker/admin/losses',
   'test/broker/admin/relocation',
   'test/broker/admin/tagQuery',
+  'test/broker/admin/unfinishedWork',
+  'test/broker/admin/writeOff',
   'test/broker/cluster/forkArithmetic',
   'test/broker/cluster/forks',
   'test/broker/cluster/siteFailover',
   'test/broker/cluster/syncMaster',
   'test/broker/cluster/sparkQueries',
+  'test/broker/cluster/stateIntegrity',
   'test/broker/cluster/replication',
   'test/broker/cluster/sites.',
   'test/broker/core/quotas',
@@ -45,6 +48,7 @@ export const TESTS = [
   'test/broker/consume/lite',
   'test/broker/consume/timeToLive.',
   'test/broker/produce/compaction',
+  'test/programs/model/charges',
   'test/programs/sim/sim.test'
 ]
 

@@ -74,3 +74,17 @@ t.test('estimates do not hide entries of the bucket, or files that are put back'
   flipAll()
   t.equal((await readAll(await Process.start(disk, OPTIONS))).length, made.length)
 })
+
+t.test('entries with units are restored only from their own copies', async t => {
+  const { disk, made } = await damaged(1, 2, 0)
+  const node = await Process.start(disk, OPTIONS)
+  const { faults, lost } = node.log
+  faults.appliedIndex = 8
+  await node.wait(node.log.verify(1, 100_000))
+  const [range] = await node.wait(lost.find())
+  async function* copies() {
+    yield made[0]!
+  }
+  await node.wait(lost.restore(range!, copies()))
+  t.match(await node.wait(lost.find()), [{ firstIndex: 2, lastIndex: 2 }])
+})

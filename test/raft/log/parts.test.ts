@@ -17,6 +17,7 @@ import { fileName } from '../../../src/raft/log/names.ts'
 import { isOtherFile } from '../../../src/raft/log/recovery/fileIdentity.ts'
 import { inspectLog } from '../../../src/raft/log/recovery/inspect.ts'
 import { LogBytes } from '../../../src/raft/log/recovery/logBytes.ts'
+import { LostEntries } from '../../../src/raft/log/repair/lostEntries.ts'
 import { RepairWaits } from '../../../src/raft/log/repair/repairWaits.ts'
 import { Segments } from '../../../src/raft/log/segments.ts'
 import { TailCache } from '../../../src/raft/log/tailCache.ts'
@@ -108,6 +109,21 @@ t.test('the tail cache limits the blocks that its entries retain, and their age'
   t.equal(sparse.memoryBytes, 0)
   const entriesAt = (periodMs: number) => filled(() => Buffer.alloc(100_000), periodMs).entries
   t.strictSame([1, 300_000, 86_400_000].map(entriesAt), [30, 13, 10])
+})
+
+t.test('a shrinking tail cache reuses only the memory of applied entries', async t => {
+  const tail = new TailCache(5, 0)
+  const released = t.capture(tail.blocks, 'release')
+  for (const entry of chain(3)) tail.push({ ...entry, bytes: Buffer.allocUnsafeSlow(2 ** 24) })
+  tail.shrink(7, 5)
+  t.strictSame([tail.first, released().length], [7, 1])
+})
+
+t.test('a lost range is not confirmed while the term of its first entry is unknown', async t => {
+  const lost = new LostEntries({ firstIndex: 5, termAt: () => null } as never, {} as never)
+  const trimmed = { firstIndex: 4, lastIndex: 4, term: 2, from: 0, to: 64 }
+  t.strictSame(await lost.lacking([trimmed]), [trimmed])
+  await t.rejects(lost.lacking([{ ...trimmed, firstIndex: 5, lastIndex: 5 }]), /term of entry 5/)
 })
 
 t.test('a payload may fill its slot', async t => {
