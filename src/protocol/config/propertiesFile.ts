@@ -14,7 +14,8 @@ export interface PropertiesFile {
 
 /**
  * Parses `key=value` text. Bytes are ISO-8859-1, as for Java; pass UTF-8 text from the network as a
- * string. Never fails.
+ * string.
+ * @throws Error if `\u` is not followed by four hexadecimal digits, as in Java.
  */
 export function parsePropertiesFile(content: Buffer | string): PropertiesFile {
   const parsed = new Properties(typeof content === 'string' ? content : content.toString('latin1'))
