@@ -40,9 +40,13 @@ export class LiteClient extends TestClient {
     })
   }
 
-  async liteGroup(groupName: string, more: Record<string, string> = {}): Promise<void> {
+  async liteGroup(
+    groupName: string,
+    more: Record<string, string> = {},
+    consumeEnable = true
+  ): Promise<void> {
     const attributes = new Map([['+lite.bind.topic', 'P'], ...Object.entries(more)])
-    const group = SubscriptionGroupConfig.of({ groupName, attributes })
+    const group = SubscriptionGroupConfig.of({ groupName, attributes, consumeEnable })
     await this.must(
       RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP,
       {},

@@ -417,3 +417,17 @@ t.test('subscriptions and progress are at the next leader', async t => {
   await next.sendLite('b', 'b0')
   t.strictSame(await next.drain(10), ['b0'])
 })
+
+t.test('a paused group subscribes and renews, and receives once it is resumed', async t => {
+  const broker = await startBroker(t)
+  await serving(broker)
+  const client = new LiteClient(t, broker.address)
+  await client.parent()
+  await client.liteGroup('G', {}, false)
+  await client.subscribe(['a'])
+  await client.sendLite('a', '0')
+  t.match(await client.change({ action: 'COMPLETE_ADD', liteTopicSet: ['a'] }), { code: 0 })
+  await t.rejects(client.receive(), /no permission/)
+  await client.liteGroup('G')
+  t.match(await client.receive({ pollMs: 30_000 }), [{ body: '0' }])
+})

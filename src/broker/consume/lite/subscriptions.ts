@@ -115,7 +115,8 @@ export class LiteSubscriptions {
     if (denial !== null) return denial
     const settings = this.#broker.groups.find(group)
     const lite = liteGroupOf(settings)
-    if (action !== 'PARTIAL_REMOVE' && settings?.consumeEnable !== true)
+    // RocketMQ also rejects a paused group, whose subscriptions then expire.
+    if (action !== 'PARTIAL_REMOVE' && settings === undefined)
       return response(ResponseCode.ILLEGAL_OPERATION, 'Consumer group is not allowed to consume.')
     if (lite?.parent !== topic)
       return response(ResponseCode.INVALID_PARAMETER, `subscription bind topic not match, ${group}`)
