@@ -104,6 +104,7 @@ export {
 } from './read/pull.ts'
 export { NOT_INDEXED } from './read/readableQueues.ts'
 export { queryByTag } from './read/tagQuery.ts'
+export type { TimePrecision } from './read/tieredTimes.ts'
 export { NO_BUCKET } from './read/wholeLog.ts'
 export { HASH_ROUND, type StateHash, verdictOf } from './repair/stateHash.ts'
 export { holdCommand, holdsOf, type LogHold } from './retention/holds.ts'

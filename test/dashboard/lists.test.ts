@@ -5,7 +5,7 @@ import { newTopic } from '../../src/broker/metadata/topics/index.ts'
 import type { GroupRow } from '../../src/dashboard/groups/groups.ts'
 import type { TopicRow } from '../../src/dashboard/topics/topicList.ts'
 import { RequestCode, ResponseCode, response, SystemTopic } from '../../src/protocol/index.ts'
-import { eventually, platform, TestClient } from '../broker/helpers.ts'
+import { eventually, movedPlatform, platform, TestClient } from '../broker/helpers.ts'
 import { startCluster } from '../client/cluster.ts'
 import { message, send } from '../store/helpers.ts'
 import { openConsole, withoutSamples } from './console.ts'
@@ -151,4 +151,20 @@ t.test('figures are summed over broker groups, and marked if one is old or down'
   for (const code of [RequestCode.GET_OVERVIEW, RequestCode.GET_BROKER_CONSUME_STATS])
     first.server.handle(code, () => response(ResponseCode.NO_PERMISSION))
   t.match(await rows('/topics'), [{ name: 'Orders', bytes: null, lag: null }])
+})
+
+t.test("the metrics have an old message's own time, not that of its page", async t => {
+  const platform = movedPlatform()
+  const broker = await (await startCluster(t, 1, {}, { platform })).settled()
+  const { storeClock, raft } = broker.store
+  await fill(broker, 'Orders', 1)
+  platform.advance(10_000)
+  const beforeMs = storeClock.wallMs()
+  await fill(broker, 'Orders', 1)
+  await commit(broker, 'G', 'Orders', 1)
+  await fill(broker, 'Videos', 3, 800_000)
+  const cached = t.intercept(raft.log, 'cachedPosition', { value: raft.log.committedPosition })
+  const age = (await broker.metrics()).find(({ name }) => name.endsWith('lag_latency_milliseconds'))
+  cached.restore()
+  t.ok(age!.values[0]!.value < storeClock.wallMs() - beforeMs + 5_000)
 })

@@ -31,7 +31,7 @@ import { hashesOf, KeyCandidates, type KeySelection } from './keyCandidates.ts'
 import { type PullLimits, REPAIR_TIMEOUT_MS } from './pull.ts'
 import { NOT_INDEXED, type ReadableQueue, type ReadableQueues } from './readableQueues.ts'
 import { SingleMessages, type SingleMessagesHost } from './singleMessages.ts'
-import { estimateStoreTime, rangeOfTime } from './tieredTimes.ts'
+import { estimateStoreTime, rangeOfTime, type TimePrecision } from './tieredTimes.ts'
 import type { WholeLog } from './wholeLog.ts'
 
 const MESSAGE_HEAD_BYTES = 40
@@ -342,14 +342,13 @@ export class Lookups {
   /**
    * Returns the store time of the message at this queue offset, or -1 if there is none. Statistics
    * must not fail when the bucket does, so a time in tiered storage is estimated if it cannot be
-   * read, or if `isEstimate` is set. That also accepts the page index's time, up to 66 s early,
-   * instead of reading the disk.
+   * read.
    */
   async storeTimeAt(
     topic: string,
     queueId: number,
     offset: number,
-    isEstimate = false
+    precision: TimePrecision = 'exact'
   ): Promise<number> {
     const { readable, whole, tables } = this.#host
     const queue = readable.find(topic, queueId)
@@ -357,9 +356,9 @@ export class Lookups {
     const unit = queue === undefined ? null : await this.unitOf(queue, offset)
     if (unit === null) return -1
     const at = unit.physicalOffset
-    if (!whole.isRemote(at)) return await this.#storeTimeOf(at, isEstimate).catch(ifDamaged(-1))
+    if (!whole.isRemote(at)) return await this.#storeTimeOf(at, precision).catch(ifDamaged(-1))
     const estimatedMs = estimateStoreTime(tables.tiered, at)
-    if (isEstimate || whole.isFailing) return estimatedMs
+    if (precision !== 'exact' || whole.isFailing) return estimatedMs
     return await this.#storeTimeOf(at).catch(() => estimatedMs)
   }
 
@@ -376,12 +375,12 @@ export class Lookups {
     return (await this.#storeTimeOf(position)) < timeMs
   }
 
-  async #storeTimeOf(position: number, isEstimate = false): Promise<number> {
+  async #storeTimeOf(position: number, precision?: TimePrecision): Promise<number> {
     const { whole, pages, tables } = this.#host
     const lost = writtenOffAt(tables, position)
     if (lost !== undefined) return lost.storeMs
     const times = (await pages.load(position))?.timesAt(position)
-    const isRough = isEstimate && position < this.#host.log().cachedPosition
+    const isRough = precision === 'indexed' && position < this.#host.log().cachedPosition
     if (times && (isRough || times[0] === times[1])) return times[0]
     const read = (): Promise<Buffer> => this.#singles.readHead(position, STORE_TIME_PREFIX_BYTES)
     const local = async (): Promise<Buffer> => {

@@ -2,6 +2,12 @@
 import type { TieredView } from '../tiered/tiered.ts'
 
 /**
+ * The precision of a store time. `local` estimates times in tiered storage. `indexed` also accepts
+ * the page index's time, up to 66 s early, instead of reading the disk.
+ */
+export type TimePrecision = 'exact' | 'local' | 'indexed'
+
+/**
  * Returns the log range [from, to) in which `timeMs` falls. Messages before it were stored before
  * `timeMs` or have been deleted; messages after it were not. `localPosition` is the start of the
  * local log.

@@ -100,9 +100,7 @@ export class OverviewService implements Feature<AdminContext> {
         // Broadcasting members keep their own offsets.
         if (consumers.find(group)?.messageModel === 'BROADCASTING') continue
         const mode = modes.forGroup(topic, group)
-        const lag =
-          (await mode.keyOrder?.backlog(topic, group, yielder)) ??
-          (await mode.lag(topic, group, yielder, false)).messages
+        const lag = (await mode.lag(topic, group, yielder, 'none')).messages
         if (lag === 0) continue
         backlog.lag = lag
         let passed = -lag
@@ -125,7 +123,7 @@ export class OverviewService implements Feature<AdminContext> {
       const { topic, group, passed } = lagging
       const mode = modes.forGroup(topic, group)
       // A damaged queue leaves only its own age unknown.
-      const lag = await mode.lag(topic, group, yielder).catch(() => null)
+      const lag = await mode.lag(topic, group, yielder, 'indexed').catch(() => null)
       if (lag === null) continue
       const sinceMs = lag.messages === 0 ? store.storeClock.wallMs() : lag.sinceMs
       if (Number.isFinite(sinceMs))

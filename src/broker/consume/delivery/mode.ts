@@ -8,7 +8,7 @@ import type {
   RequestOf,
   StoredMessage
 } from '../../../protocol/index.ts'
-import type { PopAck, PopQueueRef, TopicSettings } from '../../../store/index.ts'
+import type { PopAck, PopQueueRef, TimePrecision, TopicSettings } from '../../../store/index.ts'
 import type { Caller } from '../../core/caller.ts'
 import type { Yielder } from '../../core/largeResponses.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
@@ -26,8 +26,8 @@ export interface GroupProgress extends Capabilities {
    * only.
    */
   reset(reset: Reset): Promise<RemotingCommand | null>
-  /** If `isDetailed` is false, only `messages` is needed, which spares the lookups of times. */
-  lag(topic: string, group: string, yielder: Yielder, isDetailed?: boolean): Promise<Lag>
+  /** Measures the lag. `times` is `local` by default. */
+  lag(topic: string, group: string, yielder: Yielder, times?: LagTimes): Promise<Lag>
   /** Counts the messages that are in a handler, as far as the broker knows. */
   running(topic: string, group: string, lag: Lag, yielder: Yielder): Promise<number>
   /**
@@ -264,6 +264,9 @@ export interface Reset {
   /** Whether another mode has already stored the offsets. */
   readonly isStored?: boolean
 }
+
+/** The precision of a lag's times. With `none`, only its `messages` are valid. */
+export type LagTimes = TimePrecision | 'none'
 
 /** Lag of a group on a topic. Times are wall clock in ms, infinite if no message waits. */
 export interface Lag {

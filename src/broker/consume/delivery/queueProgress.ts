@@ -13,6 +13,7 @@ import type { ConsumeContext } from '../context.ts'
 import {
   type GroupProgress,
   type Lag,
+  type LagTimes,
   type MessageState,
   noLag,
   type QueuePosition,
@@ -35,7 +36,12 @@ export abstract class QueueProgress implements GroupProgress {
     return storeOffsets(reset, this.broker)
   }
 
-  async lag(topic: string, group: string, yielder: Yielder, isDetailed = true): Promise<Lag> {
+  async lag(
+    topic: string,
+    group: string,
+    yielder: Yielder,
+    times: LagTimes = 'local'
+  ): Promise<Lag> {
     const { store, stats, topics } = this.broker
     const { tables, queues, lookups } = store
     const lag = noLag()
@@ -56,12 +62,12 @@ export abstract class QueueProgress implements GroupProgress {
       const queue = { group, topic, queueId }
       const popped = tables.pops.inFlight(queue)
       lag.messages += queues.count(topic, queueId, consumed, end) + popped
-      if (!isDetailed) continue
+      if (times === 'none') continue
       const delivered = stats.pulledOffset(group, topic, queueId, { consumed, end })
       const oldest = Math.min(consumed, Math.max(first, tables.pops.oldestOffset(queue)))
       lag.inFlight += queues.count(topic, queueId, consumed, delivered) + popped
       const storedMs = async (offset: number): Promise<number> => {
-        const timeMs = offset < end ? await lookups.storeTimeAt(topic, queueId, offset, true) : -1
+        const timeMs = offset < end ? await lookups.storeTimeAt(topic, queueId, offset, times) : -1
         return timeMs > 0 ? timeMs : Number.POSITIVE_INFINITY
       }
       const sinceMs = await storedMs(oldest)

@@ -33,6 +33,7 @@ import type {
   DeliveryMode,
   InvisibleChange,
   Lag,
+  LagTimes,
   MessageState,
   QueuePosition,
   Resend,
@@ -307,8 +308,13 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
     return null
   }
 
-  async lag(topic: string, group: string, yielder: Yielder): Promise<Lag> {
-    const progress = await keyProgress(this.#broker.store, topic, group, yielder)
+  async lag(
+    topic: string,
+    group: string,
+    yielder: Yielder,
+    times: LagTimes = 'local'
+  ): Promise<Lag> {
+    const progress = await keyProgress(this.#broker.store, topic, group, yielder, { times })
     return {
       messages: progress.lag,
       inFlight: progress.inFlight,

@@ -11,7 +11,7 @@ import {
 } from '../../../store/index.ts'
 import { groupLabels, type Labels, type MetricFamilies } from '../../core/families.ts'
 import type { Yielder } from '../../core/largeResponses.ts'
-import type { StuckKeys, Unfinished } from '../delivery/mode.ts'
+import type { LagTimes, StuckKeys, Unfinished } from '../delivery/mode.ts'
 import { countFrom, type Offsets, offsetsAt, topicLog } from './topicLog.ts'
 
 /** A delivery that lasts longer counts as stuck, ms. */
@@ -69,7 +69,11 @@ export async function keyProgress(
   topic: string,
   group: string,
   yielder: Yielder,
-  { limit = 0, only = null }: { limit?: number; only?: string | null } = {}
+  {
+    limit = 0,
+    only = null,
+    times = 'exact'
+  }: { limit?: number; only?: string | null; times?: LagTimes } = {}
 ): Promise<KeySummary> {
   const { cursor = 0, keys = NO_KEYS } = store.tables.keyed.find(topic, group) ?? {}
   const nowMs = store.raft.timeMs()
@@ -100,7 +104,7 @@ export async function keyProgress(
   const urgent = listed.sort(byUrgency).slice(0, limit)
   const consumed: Offsets = new Map(store.tables.offsets.get(`${topic}@${group}`))
   const lag = await withUnread(store, topic, group, cursor, open)
-  const timeFrom = (position: number) => storeTimeFrom(store, topic, position, consumed)
+  const timeFrom = (position: number) => storeTimeFrom(store, topic, position, consumed, times)
   const list: KeyInfo[] = []
   const wait = store.lookups.bucketWait()
   for (const { record, ...each } of urgent) {
@@ -234,11 +238,13 @@ async function storeTimeFrom(
   store: Store,
   topic: string,
   position: number,
-  consumed: Offsets
+  consumed: Offsets,
+  times: LagTimes
 ): Promise<number> {
+  if (times === 'none') return 0
   let oldestMs = 0
   for (const [queueId, offset] of await offsetsAt(topicLog(store, topic), position, consumed)) {
-    const timeMs = await store.lookups.storeTimeAt(topic, queueId, offset, true)
+    const timeMs = await store.lookups.storeTimeAt(topic, queueId, offset, times)
     if (timeMs > 0 && (oldestMs === 0 || timeMs < oldestMs)) oldestMs = timeMs
   }
   return oldestMs

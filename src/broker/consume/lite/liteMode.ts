@@ -30,6 +30,7 @@ import type {
   DeliveryMode,
   InvisibleChange,
   Lag,
+  LagTimes,
   MessageState,
   QueuePosition,
   Resend,
@@ -264,8 +265,8 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
     return liteUnfinished(topic, group, yielder, this.broker)
   }
 
-  override lag(topic: string, group: string, yielder: Yielder, isDetailed = true): Promise<Lag> {
-    return liteLag(topic, group, yielder, this.broker, isDetailed)
+  override lag(topic: string, group: string, yielder: Yielder, times?: LagTimes): Promise<Lag> {
+    return liteLag(topic, group, yielder, this.broker, times)
   }
 
   override async running(_topic: string, _group: string, lag: Lag): Promise<number> {

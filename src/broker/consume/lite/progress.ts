@@ -5,13 +5,14 @@ import {
   failedMessageOf,
   LITE_STARTS,
   type LightQueue,
-  type Store
+  type Store,
+  type TimePrecision
 } from '../../../store/index.ts'
 import { Yielder } from '../../core/largeResponses.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { BlockingFailure } from '../delivery/mode.ts'
-import { type Lag, noLag, type Reset, type Unfinished } from '../delivery/mode.ts'
+import { type Lag, type LagTimes, noLag, type Reset, type Unfinished } from '../delivery/mode.ts'
 import { endingBatches, positionAt, wallMsOf } from '../delivery/queueProgress.ts'
 import { liteGroupOf } from './liteGroup.ts'
 import { queuesOf, unreadOf } from './subscribers.ts'
@@ -31,7 +32,7 @@ export async function liteLag(
   group: string,
   yielder: Yielder,
   broker: Needs,
-  isDetailed = true
+  times: LagTimes = 'local'
 ): Promise<Lag> {
   const { store } = broker
   const lag = noLag()
@@ -46,8 +47,8 @@ export async function liteLag(
     lag.messages += open
     lag.inFlight += inFlight
     lag.batches = (lag.batches ?? 0) + Math.min(1, inFlight)
-    if (!isDetailed || ages++ >= AGES_MAX) return
-    return addAges(lag, topic, first, inFlight, broker)
+    if (times === 'none' || ages++ >= AGES_MAX) return
+    return addAges(lag, topic, first, inFlight, times, broker)
   }
   await eachQueue(parent, group, yielder, broker, queue => {
     const open = visibleUnreadOf(store, queue, group)
@@ -76,11 +77,12 @@ async function addAges(
   topic: string,
   first: number,
   inFlight: number,
+  times: TimePrecision,
   { store }: Needs
 ): Promise<void> {
   const storedMs = async (offset: number): Promise<number> => {
     const exists = offset < store.queues.maxOffset(topic, 0)
-    const timeMs = exists ? await store.lookups.storeTimeAt(topic, 0, offset, true) : -1
+    const timeMs = exists ? await store.lookups.storeTimeAt(topic, 0, offset, times) : -1
     return timeMs > 0 ? timeMs : Number.POSITIVE_INFINITY
   }
   const sinceMs = await storedMs(first)
