@@ -1,7 +1,6 @@
 import {
   Admin,
   type BrokerData,
-  ClientError,
   type ClientOptions,
   type Clusters,
   isMissing,
@@ -17,7 +16,7 @@ import type { Audit } from './audit.ts'
 import { TextError } from './errors.ts'
 import type { TimeSeriesSource } from './history/history.ts'
 import { type LagTrend, LagTrends } from './history/lagTrends.ts'
-import { type BrokerOverview, queryOverview } from './overview.ts'
+import { type BrokerOverview, queryOverview, withoutFigures } from './overview.ts'
 import type { Schemas } from './schemas/schemas.ts'
 
 /**
@@ -164,10 +163,10 @@ export class ClusterSource {
 
   /**
    * Returns the messages that the lag does not include, or null if the broker does not report them,
-   * as with RocketMQ.
+   * as with RocketMQ. Unless `mayRead`, only delayed messages that it has read before count.
    */
-  open(broker: string): Promise<OpenMessages | null> {
-    return this.#shared.cached.open.get(broker)
+  open(broker: string, mayRead = true): Promise<OpenMessages | null> {
+    return this.#shared.cached[mayRead ? 'open' : 'knownOpen'].get(broker)
   }
 
   /** Returns the messages per second that a topic receives at a broker, over the last minute. */
@@ -269,6 +268,7 @@ interface Cached {
   readonly trends: LagTrends
   readonly drains: TtlCache<DrainStatus>
   readonly open: TtlCache<OpenMessages | null>
+  readonly knownOpen: TtlCache<OpenMessages | null>
 }
 
 function connect(options: ConsoleClientOptions, clock: Clock): Shared {
@@ -293,11 +293,11 @@ function cachedOf(admin: Admin, clock: Clock): Cached {
     overviews: table(address => queryOverview(admin, clock, address)),
     trends: new LagTrends(),
     drains: table(address => admin.caller.query(address, RequestCode.GET_DRAIN_STATUS)),
-    open: table(address =>
-      admin.tracking.open(address).catch((error: unknown) => {
-        if (error instanceof ClientError) return null
-        throw error
-      })
+    open: table(address => admin.tracking.open(address).catch(withoutFigures)),
+    knownOpen: table(address =>
+      admin.caller
+        .query(address, RequestCode.GET_OPEN_MESSAGES, { readsMax: 0 })
+        .catch(withoutFigures)
     )
   }
 }

@@ -62,7 +62,7 @@ t.test('the lists show sizes, lags and ages, sort all rows, and read no messages
   await Promise.all(Array.from({ length: 60 }, (_, i) => topics.ensure(newTopic(`A${i}`, 1))))
   await commit(broker, 'slow', 'Orders', 1)
   await commit(broker, 'fast', 'Orders', 9)
-  const { console, rows } = await open(t, cluster.nameServer)
+  const { console, advance, rows } = await open(t, cluster.nameServer)
   // The brokers' status caches the time of the log's first message.
   await store.lookups.earliestLogTime()
   const { log } = store.raft
@@ -104,6 +104,22 @@ t.test('the lists show sizes, lags and ages, sort all rows, and read no messages
   const client = new TestClient(t, broker.address)
   await client.send('Orders', 'later', { props: { TIMER_DELAY_SEC: '3600' } })
   t.match(await rows('/topics?kind=system', hasSize), [{ name: SystemTopic.TIMER, messages: 1 }])
+  await topics.ensure(newTopic('%RETRY%slow', 1))
+  await client.send('%RETRY%slow', 'x', { props: { DELAY: '18', RETRY_TOPIC: 'Orders' } })
+  const messages = t.capture(store.lookups, 'messageAtOrThrow', store.lookups.messageAtOrThrow)
+  const oneRetry = '<strong class="warn">1</strong>'
+  // The dead letters come in the same response as the retries.
+  const listed = () =>
+    eventually(async () => {
+      const text = await console.text('/groups')
+      return text.includes('/dead-letters/slow') && text
+    })
+  t.notMatch(await listed(), oneRetry)
+  t.equal(messages().length, 0, 'delayed messages are read only on request')
+  t.match(await console.text('/groups?sort=-retries'), oneRetry)
+  t.equal(messages().length, 2)
+  advance(10_000)
+  t.match(await listed(), oneRetry)
 })
 
 t.test('figures are summed over broker groups, and marked if one is old or down', async t => {

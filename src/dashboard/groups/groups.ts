@@ -54,7 +54,7 @@ export type GroupRow = z.output<typeof groupRow>
 
 export type Progress = Pick<GroupRow, 'name' | 'kind' | 'pause'> & GroupBacklog
 
-/** Time after which the page appears without retries, which brokers may first have to read, ms. */
+/** Time after which the page appears without retries and dead letters, ms. */
 const RETRIES_WAIT_MS = 600
 
 export const GROUP_SORTING: Sorting<Progress & { open: OutstandingCounts }> = {
@@ -80,9 +80,11 @@ export async function loadGroups(
   source: ClusterSource,
   query: PageQuery
 ): Promise<TablePage<GroupRow>> {
+  // Brokers have to read a delayed message to find its group, so the page does that on request.
+  const countsAll = query.isInteractive !== true || query.of('sort').endsWith('retries')
   const [progress, openOf] = await Promise.all([
     progressOf(source, query),
-    outstandingOf(source, query.isInteractive === true ? RETRIES_WAIT_MS : undefined)
+    outstandingOf(source, countsAll ? undefined : RETRIES_WAIT_MS, countsAll)
   ])
   const all = progress.map(row => ({ ...row, open: openOf(row.name) }))
   all.sort((a, b) => b.lag - a.lag || b.open.retries - a.open.retries)

@@ -29,14 +29,15 @@ export const retryRow = z.object({
 
 /**
  * Queries all broker groups, for at most `waitMs`. Returns a function that returns a group's
- * totals.
+ * totals. `mayRead`: see `ClusterSource.open`.
  */
 export async function outstandingOf(
   source: ClusterSource,
-  waitMs?: number
+  waitMs?: number,
+  mayRead = true
 ): Promise<(group: string) => OutstandingCounts & { nextIds: string[] }> {
   const requests = (await source.brokers()).map(async broker => {
-    const open = source.open(broker)
+    const open = source.open(broker, mayRead)
     const isInTime = waitMs === undefined || (await withUptimeTimeout(source.clock, waitMs, open))
     return isInTime ? await open : null
   })

@@ -1,7 +1,8 @@
 import { z } from 'zod'
-import { ClientError, compareText } from '../../client/index.ts'
+import { compareText } from '../../client/index.ts'
 import { getOrInsert } from '../../platform/index.ts'
 import { isSystemTopic, type TopicOverview } from '../../protocol/index.ts'
+import { withoutFigures } from '../overview.ts'
 import { matchesSearch, type PageQuery, paginate, type TablePage } from '../page.ts'
 import { type Sorting, sortRows } from '../sorting.ts'
 import type { ClusterSource } from '../source.ts'
@@ -104,12 +105,6 @@ export async function loadTopics(
   await Promise.all(part.rows.map(addRates))
   const logBytes = overviews.reduce((sum, each) => sum + (each?.logBytes ?? 0), 0)
   return { ...part, logBytes, kinds: bytesByKind(all), isPartial: all.some(row => row.isPartial) }
-}
-
-/** Keeps the list for an account that may see topics, but not the cluster's statistics. */
-function withoutFigures(error: unknown): null {
-  if (error instanceof ClientError) return null
-  throw error
 }
 
 function newRow(name: string, kind: TopicKind, isPartial: boolean): TopicRow {

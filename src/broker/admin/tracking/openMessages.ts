@@ -22,7 +22,8 @@ export function openMessages(pops: Pops, index: PendingIndex): Handlers<ConsumeC
         if (!groups.has(name)) groups.set(name, OpenOfGroup.of({ name }))
         return groups.get(name)!
       }
-      const { pending, unread, isCut } = await index.scan(broker, PER_SOURCE_MAX)
+      const { readsMax } = request.header
+      const { pending, unread, isCut } = await index.scan(broker, PER_SOURCE_MAX, { readsMax })
       const isComplete = unread === 0 && !isCut
       const delayed = new Map<string, number>()
       for (const retry of pending) {

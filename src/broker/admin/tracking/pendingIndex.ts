@@ -56,11 +56,12 @@ export class PendingIndex {
 
   /**
    * Inspects the first `perSource` timer messages from `from` on, and as many of each delay level.
+   * Reads at most `readsMax` of them.
    */
   async scan(
     broker: Pick<CoreContext, 'store' | 'platform'>,
     perSource: number,
-    from = START
+    { from = START, readsMax = READS_MAX }: { from?: Due; readsMax?: number | undefined } = {}
   ): Promise<PendingScan> {
     const { store, platform } = broker
     const max = Math.floor(bufferLimit(platform.memory, 'pendingIndex') / MESSAGE_BYTES)
@@ -80,7 +81,10 @@ export class PendingIndex {
       const { position, dueMs } = due
       const each =
         this.#known.get(position) ??
-        pendingOf(due, reader.count < READS_MAX ? await reader.at(position) : null)
+        pendingOf(
+          due,
+          reader.count < Math.min(readsMax, READS_MAX) ? await reader.at(position) : null
+        )
       if (each === null) {
         unread += 1
         continue
@@ -103,7 +107,7 @@ export class PendingIndex {
     perSource: number,
     from = START
   ): Promise<PendingScan> {
-    const all = await this.scan(broker, perSource, from)
+    const all = await this.scan(broker, perSource, { from })
     const pending = all.pending.filter(each => each.origin === origin)
     if (!all.isCut) return { ...all, pending }
     const { store } = broker

@@ -249,6 +249,8 @@ export const jobRequests = {
   }),
   /** Counts the unacknowledged messages that the lag omits. */
   GET_OPEN_MESSAGES: define(710_092, ['member', 'reads', 'errorCode'], {
+    // `readsMax` limits the delayed messages that are read to find their groups.
+    fields: { readsMax: optInt },
     responseBody: bodies.OpenMessages,
     permission: clusterGet
   }),
