@@ -69,11 +69,14 @@ function fromOffsets({ consumeStatsList }: ConsumeStatsList): Overview {
  */
 export function lagOf(
   offsets: Iterable<
-    readonly [{ readonly topic: string }, { brokerOffset: number; consumerOffset: number }]
+    readonly [
+      { readonly topic: string },
+      { brokerOffset: number; consumerOffset: number; finished?: number | undefined }
+    ]
   >
 ): number {
   let lag = 0
-  for (const [{ topic }, { brokerOffset, consumerOffset }] of offsets)
-    if (!topic.startsWith(DLQ_PREFIX)) lag += Math.max(0, brokerOffset - consumerOffset)
+  for (const [{ topic }, { brokerOffset, consumerOffset, finished = 0 }] of offsets)
+    if (!topic.startsWith(DLQ_PREFIX)) lag += Math.max(0, brokerOffset - consumerOffset - finished)
   return lag
 }

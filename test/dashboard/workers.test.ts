@@ -1,10 +1,12 @@
 // tier: thorough (a cluster with workers)
 import t from 'tap'
+import type { Group } from '../../src/dashboard/groups/groups.ts'
 import { modeOf } from '../../src/dashboard/groups/modes.ts'
 import { LanguageCode } from '../../src/protocol/index.ts'
 import { eventually } from '../broker/helpers.ts'
 import { PopClient } from '../broker/popClient.ts'
 import { HOUR_MS, newGate, startFixture } from '../client/mq/fixture.ts'
+import { mqadmin } from '../launch/programs.ts'
 import { openConsole } from './console.ts'
 
 t.test('a worker with 5 waiting and 3 running jobs, and finished ones between them', async t => {
@@ -39,6 +41,10 @@ t.test('a worker with 5 waiting and 3 running jobs, and finished ones between th
         t.match(await console.text(path), `>${lag} <small>including ${running} in flight<`, path)
       t.match(await console.json(`/topics/${topic}`), { groups: [{ name, lag }] })
     }
+    const { queues } = await console.json<Group>('/groups/billing')
+    t.match(queues.at(-1), { topic: 'Orders', lag: 8, inFlight: 3 })
+    const progress = await mqadmin('consumerProgress', '-n', cluster.address, '-g', 'billing')
+    t.match(progress.text, / 10 +0 +8 .*Diff Total: 8\n/s)
   })
 
   await t.test('it is shown as a worker that shares the queues', async t => {

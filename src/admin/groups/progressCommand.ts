@@ -125,7 +125,7 @@ export async function progressOf(
 
 /** Returns the number of messages that the group has not consumed. */
 export function diffOf(offset: OffsetWrapper): number {
-  return offset.brokerOffset - offset.consumerOffset
+  return offset.brokerOffset - offset.consumerOffset - (offset.finished ?? 0)
 }
 
 /**

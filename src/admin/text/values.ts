@@ -15,8 +15,13 @@ export function timeOrNull(wallMs: number): number | null {
 }
 
 /** Returns a group's progress in a queue. `diff` counts the messages that it has not consumed. */
-export function progressValue({ brokerOffset, consumerOffset, lastTimestamp }: OffsetWrapper) {
-  const diff = brokerOffset - consumerOffset
+export function progressValue({
+  brokerOffset,
+  consumerOffset,
+  finished = 0,
+  lastTimestamp
+}: OffsetWrapper) {
+  const diff = brokerOffset - consumerOffset - finished
   return { brokerOffset, consumerOffset, diff, lastTimestamp: timeOrNull(lastTimestamp) }
 }
 

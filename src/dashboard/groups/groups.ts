@@ -253,8 +253,8 @@ export async function loadGroup(
     client: owners.get(queue) ?? '',
     brokerOffset: offset.brokerOffset,
     consumerOffset: offset.consumerOffset,
-    lag: Math.max(0, offset.brokerOffset - offset.consumerOffset),
-    inFlight: Math.max(0, offset.pullOffset - offset.consumerOffset),
+    lag: Math.max(0, offset.brokerOffset - offset.consumerOffset - (offset.finished ?? 0)),
+    inFlight: Math.max(0, offset.pullOffset - offset.consumerOffset - (offset.finished ?? 0)),
     lastMs: offset.lastTimestamp
   }))
   const topics = [...new Set(queues.map(({ topic }) => topic))]

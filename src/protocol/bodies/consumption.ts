@@ -50,6 +50,8 @@ const offsetWrapperFields = {
   consumerOffset: integer(),
   /** Offset up to which messages were pulled. */
   pullOffset: integer(),
+  /** Jobs after `consumerOffset` that workers have finished; absent if there are none. */
+  finished: optional(integer()),
   /** Store time of the last consumed message, ms since 1970; 0 if unknown. */
   lastTimestamp: integer()
 }

@@ -61,9 +61,12 @@ export const consumptionAdminHandlers: Handlers<AdminContext> = {
           const stats = ConsumeStats.of()
           if (isSummed) await addSum(stats, group, settings, broker, yielder)
           else await addTopic(stats, group, settings, settings.writeQueueNums, broker, yielder)
-          for (const [, { brokerOffset, consumerOffset, pullOffset }] of stats.offsetTable) {
-            list.totalDiff += brokerOffset - consumerOffset
-            list.totalInflightDiff += pullOffset - consumerOffset
+          for (const [
+            ,
+            { brokerOffset, consumerOffset, pullOffset, finished = 0 }
+          ] of stats.offsetTable) {
+            list.totalDiff += brokerOffset - consumerOffset - finished
+            list.totalInflightDiff += pullOffset - consumerOffset - finished
           }
           useAliases(stats, request, broker)
           ofTopics.push(stats)
@@ -187,9 +190,12 @@ async function queueProgress(
   // Tools subtract these offsets, so gaps that the group has not passed are left out (R-F5).
   const brokerOffset = consumerOffset + queues.count(topic, queueId, consumerOffset, end)
   const pullOffset = consumerOffset + queues.count(topic, queueId, consumerOffset, pulled)
+  const running = store.tables.pops.inFlight({ group, topic, queueId })
+  const finished = queues.count(topic, queueId, consumerOffset, consumed) - running
   const last = queues.advance(topic, queueId, consumerOffset, -1)
   const lastMs = last >= 0 ? await store.lookups.storeTimeAt(topic, queueId, last) : 0
-  return { brokerOffset, consumerOffset, lastTimestamp: Math.max(0, lastMs), pullOffset }
+  const row = { brokerOffset, consumerOffset, lastTimestamp: Math.max(0, lastMs), pullOffset }
+  return running > 0 && finished > 0 ? { ...row, finished } : row
 }
 
 /** Queue id of an entry with the sums of a topic's queues. */
