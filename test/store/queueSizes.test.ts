@@ -1,5 +1,6 @@
 // tier: default
 import t from 'tap'
+import type { QueueSizes } from '../../src/store/queues/queueSizes.ts'
 import { until } from '../broker/helpers.ts'
 import { message, openLeader, send } from './helpers.ts'
 
@@ -45,5 +46,15 @@ t.test("a topic's size is exact after sends, a restart and trims", async t => {
     await store.sizes.measure()
     t.strictSame(store.sizes.of('T'), sizeFrom(position))
   }
+  await store.stop()
+})
+
+t.test('the longest queues are measured first', async t => {
+  const { store } = await openLeader(t.testdir())
+  for (const topic of ['Short', 'Long', 'Long']) await send(store, message(topic, 0, 'x'))
+  void store.sizes.measure()
+  // That ends the measurement after its first queue.
+  await (store.sizes as QueueSizes).stop()
+  t.strictSame([store.sizes.of('Long')?.messages, store.sizes.of('Short')], [2, null])
   await store.stop()
 })

@@ -92,7 +92,11 @@ export class QueueSizes {
   async #measureAll(): Promise<undefined> {
     const { clock, queues, tables } = this.#host
     let memoryBytes = 0
-    for (let left = [...queues.all()]; left.length > 0; ) {
+    const all = [...queues.all()]
+    // The first measurement opens a file of each queue, and the longest ones matter most.
+    if (this.memoryBytes === 0)
+      all.sort((a, b) => b.maxOffset - b.minOffset - (a.maxOffset - a.minOffset))
+    for (let left = all; left.length > 0; ) {
       const next: ConsumeQueue[] = []
       for (const [at, queue] of left.entries()) {
         if ((at + 1) % QUEUES_PER_TICK === 0) await endOfTick(clock)
