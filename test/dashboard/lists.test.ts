@@ -6,6 +6,7 @@ import type { GroupRow } from '../../src/dashboard/groups/groups.ts'
 import type { TopicRow } from '../../src/dashboard/topics/topicList.ts'
 import { RequestCode, ResponseCode, response, SystemTopic } from '../../src/protocol/index.ts'
 import { eventually, movedPlatform, platform, TestClient } from '../broker/helpers.ts'
+import { LiteClient } from '../broker/liteClient.ts'
 import { startCluster } from '../client/cluster.ts'
 import { message, send } from '../store/helpers.ts'
 import { openConsole, withoutSamples } from './console.ts'
@@ -183,4 +184,41 @@ t.test("the metrics have an old message's own time, not that of its page", async
   const age = (await broker.metrics()).find(({ name }) => name.endsWith('lag_latency_milliseconds'))
   cached.restore()
   t.ok(age!.values[0]!.value < storeClock.wallMs() - beforeMs + 5_000)
+})
+
+t.test('figures cover lite and compacted topics, broadcasts, and a new leader', async t => {
+  const cluster = await startCluster(t, 3)
+  const broker = await cluster.settled()
+  const client = new LiteClient(t, broker.address)
+  await client.parent()
+  await client.liteGroup('G')
+  await client.subscribe(['a'])
+  await client.sendLite('a', '0', '1')
+  await client.sendLite('b', '2')
+  const attributes = { 'cleanup.policy': 'COMPACTION' }
+  await broker.topics.ensure({ ...newTopic('Prices', 1), attributes })
+  for (const KEYS of ['a', 'b']) await client.send('Prices', 'x', { props: { KEYS } })
+  const { console, rows } = await open(t, cluster.nameServer)
+  const topics = () => rows('/topics?sort=name', hasSize)
+  const before = await topics()
+  t.match(before, [
+    { name: 'P', messages: 3, lag: 2, lagGroup: 'G' },
+    { name: 'Prices', messages: 2, retentionMs: 0 }
+  ])
+  t.match(await console.json('/groups/G'), { lag: 2 }, 'although no member pops')
+
+  await cluster.kill(broker)
+  const next = await cluster.settled()
+  t.match(
+    await topics(),
+    before.map(({ bytes, lag }) => ({ bytes, lag }))
+  )
+  t.match(await rows('/groups', hasAge), [{ name: 'G', lag: 2 }])
+  await commit(next, 'all', 'Prices', 0)
+  await new TestClient(t, next.address).heartbeat(
+    'all',
+    { Prices: {} },
+    { messageModel: 'BROADCASTING' }
+  )
+  t.match(await rows('/groups?q=all'), [{ lag: 0, ageMs: null, outlook: 'unknown' }])
 })

@@ -127,6 +127,13 @@ for (const parts of ['log', 'sorted/log'])
         t.match(await byKey(store, 'T', 'T0'), { incomplete: /is damaged/ })
         t.match(await fixture.conditions(), { objectStoreUnavailable: /is damaged/ })
         t.ok((await store.lookups.storeTimeAt('T', 0, 0)) > 0)
+        await store.sizes.measure()
+        const first = await store.lookups.offsetByPosition('T', 0, store.raft.log.startPosition)
+        t.match(
+          store.sizes.of('T'),
+          { messages: MANY - first, isEstimate: false },
+          'only the local log counts'
+        )
         t.ok((await fixture.leader.metrics()).some(({ name }) => name === 'ledgermq_tiered_bytes'))
         object[at]! ^= 1
         t.strictSame(await readAll(store, 'T'), names('T', 0, MANY))

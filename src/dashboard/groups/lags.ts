@@ -4,7 +4,7 @@ import type { BrokerLocation, ClusterSource } from '../source.ts'
 
 /**
  * Returns a group's lag by topic at a broker group. Offsets cannot give that of a group that pops:
- * a pop moves them past running messages, and those of workers stay before finished jobs.
+ * a pop moves them past running messages, and lite topics are not among them.
  */
 export async function lagsAt(
   source: ClusterSource,
@@ -18,8 +18,10 @@ export async function lagsAt(
     if (brokerName === location.broker) lags.set(topic, lagOf([entry]) + (lags.get(topic) ?? 0))
   }
   const open = await source.open(location.address)
-  if (!open?.groups.some(({ name, isPopping }) => name === group && isPopping)) return lags
+  const isPopping = open?.groups.some(each => each.name === group && each.isPopping)
   try {
+    const config = (await source.groups(location.address)).get(group)
+    if (!isPopping && !config?.attributes.has('lite.bind.topic')) return lags
     const { backlogs } = await source.overview(location)
     for (const [topic, { lag }] of backlogs.get(group) ?? []) lags.set(topic, lag)
   } catch (error) {
