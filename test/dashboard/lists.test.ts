@@ -2,7 +2,9 @@
 import t, { type Test } from 'tap'
 import type { Broker } from '../../src/broker/index.ts'
 import { newTopic } from '../../src/broker/metadata/topics/index.ts'
+import { drainSection } from '../../src/dashboard/cluster/drain.ts'
 import type { GroupRow } from '../../src/dashboard/groups/groups.ts'
+import { translator } from '../../src/dashboard/texts/texts.ts'
 import type { TopicRow } from '../../src/dashboard/topics/topicList.ts'
 import { RequestCode, ResponseCode, response, SystemTopic } from '../../src/protocol/index.ts'
 import { eventually, movedPlatform, platform, TestClient } from '../broker/helpers.ts'
@@ -222,3 +224,28 @@ t.test('figures cover lite and compacted topics, broadcasts, and a new leader', 
   )
   t.match(await rows('/groups?q=all'), [{ lag: 0, ageMs: null, outlook: 'unknown' }])
 })
+
+t.test(
+  "a drain's list counts the items that it omits, also those that the broker sums",
+  async t => {
+    const subjects = ['(76 more)', ...Array.from({ length: 12 }, (_, i) => `T${i}`)]
+    const debts = subjects.map(subject => ({
+      kind: 'lag',
+      subject,
+      count: 1,
+      action: 'wait' as const,
+      reason: ''
+    }))
+    const drain = { state: 'fenced' as const, left: 88, moved: 0, debts, problems: [] }
+    const view = {
+      translate: translator('en'),
+      query: { of: () => '' },
+      mayChange: false,
+      nowMs: 0,
+      to: String
+    }
+    const text = String(await drainSection('b-1', drain, view))
+    t.strictSame(text.match(/\d+ more/g), ['78 more'])
+    t.match(text, '<code>mqadmin drainBrokerGroup -b b-1</code>')
+  }
+)

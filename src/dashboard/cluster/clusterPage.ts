@@ -1,7 +1,7 @@
 import { html } from 'hono/html'
 import { type Html, page, type View } from '../page.ts'
 import { isText } from '../texts/texts.ts'
-import { actionLink, number, percent, table, time, UNKNOWN } from '../views/html.ts'
+import { actionLink, number, percent, table, time, UNKNOWN, withCommands } from '../views/html.ts'
 import { attentionList, attentionResponse, loadAttention } from './attention.ts'
 import {
   type BrokerGroup,
@@ -12,6 +12,9 @@ import {
 } from './cluster.ts'
 import { drainSection } from './drain.ts'
 import type { ProxyRow } from './proxies.ts'
+
+/** Brokers report the bound of a bucket. The one after this also stands for all longer times. */
+const LATENCY_BOUND_MS_MAX = 60_000
 
 export const CLUSTER_PAGES = [
   page({
@@ -25,7 +28,7 @@ export const CLUSTER_PAGES = [
     show: ({ groups, proxies, attention }, view) => ({
       title: view.translate('Cluster'),
       body: html`${attentionList(attention, outages({ groups, proxies }, view), view)}
-${upgrades(groups, view).map(text => html`<p class="notice held">${text}</p>`)}
+${upgrades(groups, view).map(text => html`<p class="notice held">${withCommands(text)}</p>`)}
 ${groups.map(group => brokerGroup(group, view))}
 ${proxies.length === 0 ? '' : proxyTable(proxies, view)}`
     })
@@ -99,7 +102,11 @@ ${table<Member>(
       of: ({ stats: f }) => days(f?.getToday, f?.getYesterday, view),
       isNumber: true
     },
-    { title: 'Delivery p99, ms', of: ({ stats }) => number(stats?.deliveryP99Ms), isNumber: true },
+    {
+      title: 'Delivery p99, ms',
+      of: ({ stats }) => latencyBound(stats?.deliveryP99Ms),
+      isNumber: true
+    },
     { title: 'Busy', of: ({ stats }) => percent(stats?.utilization), isNumber: true },
     { title: 'Disk', of: ({ stats }) => percent(stats?.diskUsed), isNumber: true },
     ...(mayChange
@@ -137,6 +144,11 @@ function addressLink({ address, brokerId, stats }: Member, { to, translate }: Vi
   if (brokerId === null) return html`<span class="whole">${address}</span>`
   return html`<a class="whole" href="${to(`/brokers/${encodeURIComponent(address)}`)}">${address}</a>
 ${stats === null ? '' : html`<small>${stats.software} ${stats.version}</small><small>${translate('started')} ${time(stats.startedMs)}</small>`}`
+}
+
+function latencyBound(ms: number | null | undefined): string {
+  if (!ms) return UNKNOWN
+  return ms > LATENCY_BOUND_MS_MAX ? `> ${number(LATENCY_BOUND_MS_MAX)}` : `≤ ${number(ms)}`
 }
 
 function days(

@@ -6,10 +6,12 @@ import { reasonOf } from '../../platform/index.ts'
 import type { GroupState } from '../../protocol/index.ts'
 import type { Html, View } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
-import { type Column, number, table, UNKNOWN, wrapping } from '../views/html.ts'
+import { type Column, number, table, UNKNOWN, withCommands, wrapping } from '../views/html.ts'
 
 /** Number of debts on the page. The API has all that the broker lists. */
 const DEBTS_SHOWN = 10
+/** The subject under which a broker sums the debts that it does not list. */
+const SUMMED = /^\((\d+) more\)$/
 
 const debtRow = z.object({
   kind: z.string(),
@@ -57,7 +59,7 @@ export async function loadDrain(
 
 const STEPS = {
   drained: 'Drain, step 1 of 3: producers switch to the other groups.',
-  fenced: 'Drain, step 2 of 3: the group rejects sends, and hands over what it has left.',
+  fenced: 'Drain, step 2 of 3: the group rejects sends, and moves its remaining data.',
   empty:
     'Drain, step 3 of 3: the group is empty. Stop it, and run mqadmin removeBrokerGroup -b {0}.'
 } as const
@@ -66,6 +68,8 @@ const ACTIONS = { move: 'To be moved', wait: 'Waiting' } as const
 export function drainSection(broker: string, drain: Drain, view: View): Html {
   const { state, left, moved, debts, problems } = drain
   const { translate } = view
+  const shown = debts.filter(({ subject }) => !SUMMED.test(subject)).slice(0, DEBTS_SHOWN)
+  const items = debts.reduce((sum, { subject }) => sum + Number(SUMMED.exec(subject)?.[1] ?? 1), 0)
   const columns: Column<Debt>[] = [
     { title: 'Kind', of: ({ kind }) => kind },
     { title: 'Item', of: ({ subject }) => wrapping(subject) || UNKNOWN },
@@ -79,9 +83,9 @@ export function drainSection(broker: string, drain: Drain, view: View): Html {
     },
     { title: 'Reason', of: ({ reason }) => reason || UNKNOWN }
   ]
-  return html`<p class="notice held"><strong>${translate(STEPS[state], broker)}</strong> ${translate('{0} moved, {1} left.', number(moved), number(left))}
-${state === 'empty' ? '' : html`<br>${translate('The drain advances only while mqadmin drainBrokerGroup -b {0} runs. That command also counts static topics and the state of gateways.', broker)}`}</p>
+  return html`<p class="notice held"><strong>${withCommands(translate(STEPS[state], broker))}</strong> ${translate('{0} moved, {1} left.', number(moved), number(left))}
+${state === 'empty' ? '' : html`<br>${withCommands(translate('The drain advances only while mqadmin drainBrokerGroup -b {0} runs. That command also counts static topics and the state of gateways.', broker))}`}</p>
 ${problems.map(problem => html`<p class="bad">${problem}</p>`)}
-${debts.length === 0 ? '' : table(view, columns, debts.slice(0, DEBTS_SHOWN), 'Nothing matches.')}
-${debts.length > DEBTS_SHOWN ? html`<p>${translate('and {0} more', debts.length - DEBTS_SHOWN)}</p>` : ''}`
+${debts.length === 0 ? '' : table(view, columns, shown, 'Nothing matches.')}
+${items > shown.length ? html`<p>${translate('and {0} more', items - shown.length)}</p>` : ''}`
 }

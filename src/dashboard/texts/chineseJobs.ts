@@ -12,8 +12,8 @@ export const CHINESE_JOBS = {
   Jobs: '任务',
   'Drain, step 1 of 3: producers switch to the other groups.':
     '排空第 1 步（共 3 步）：生产者切换到其他 Broker 组。',
-  'Drain, step 2 of 3: the group rejects sends, and hands over what it has left.':
-    '排空第 2 步（共 3 步）：该组拒绝发送，并移交剩余数据。',
+  'Drain, step 2 of 3: the group rejects sends, and moves its remaining data.':
+    '排空第 2 步（共 3 步）：该组拒绝发送，并迁移剩余数据。',
   'Drain, step 3 of 3: the group is empty. Stop it, and run mqadmin removeBrokerGroup -b {0}.':
     '排空第 3 步（共 3 步）：该组已排空。请停止它，然后运行 mqadmin removeBrokerGroup -b {0}。',
   'The drain advances only while mqadmin drainBrokerGroup -b {0} runs. That command also counts static topics and the state of gateways.':

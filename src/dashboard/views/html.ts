@@ -185,3 +185,9 @@ export function messagePath(id: string): string {
 export function reasonCell(reason: string): Html | string {
   return reason === '' ? UNKNOWN : html`<span class="reason" title="${reason}">${reason}</span>`
 }
+
+/** Sets the `mqadmin` commands in a sentence as code. */
+export function withCommands(text: string): Html {
+  const parts = text.split(/(mqadmin \w+(?: -b [\w.-]*\w)?)/)
+  return html`${parts.map((part, at) => (at % 2 === 0 ? part : html`<code>${part}</code>`))}`
+}
