@@ -69,6 +69,7 @@ export type SharedSource = Omit<ClusterSource, 'admin'>
 interface Shared {
   admin: Admin
   cached: Cached
+  trends: LagTrends
   /** Members whose probe has timed out. Pages do not wait for them until they have responded. */
   silent: BoundedMap<string, true>
 }
@@ -156,8 +157,8 @@ export class ClusterSource {
     broker,
     address
   }: BrokerLocation): Promise<BrokerOverview & { trend: LagTrend | null }> {
-    const { overviews, trends } = this.#shared.cached
-    const overview = await overviews.get(address)
+    const { cached, trends } = this.#shared
+    const overview = await cached.overviews.get(address)
     return { ...overview, trend: trends.add(broker, overview) }
   }
 
@@ -264,8 +265,6 @@ interface Cached {
   readonly topics: TtlCache<ReadonlyMap<string, TopicConfig>>
   readonly groups: TtlCache<ReadonlyMap<string, SubscriptionGroupConfig>>
   readonly overviews: TtlCache<BrokerOverview>
-  /** Cleared after a change too: a reset of offsets is no trend. */
-  readonly trends: LagTrends
   readonly drains: TtlCache<DrainStatus>
   readonly open: TtlCache<OpenMessages | null>
   readonly knownOpen: TtlCache<OpenMessages | null>
@@ -275,7 +274,12 @@ function connect(options: ConsoleClientOptions, clock: Clock): Shared {
   const admin = new Admin(options)
   if (options.accessKey)
     serveOneCluster(admin.requester, { name: options.onlyCluster, hasAccessControl: true })
-  return { admin, cached: cachedOf(admin, clock), silent: new BoundedMap(SILENT_MEMBERS_MAX) }
+  return {
+    admin,
+    cached: cachedOf(admin, clock),
+    trends: new LagTrends(),
+    silent: new BoundedMap(SILENT_MEMBERS_MAX)
+  }
 }
 
 function cachedOf(admin: Admin, clock: Clock): Cached {
@@ -291,7 +295,6 @@ function cachedOf(admin: Admin, clock: Clock): Cached {
     topics: table(address => admin.topics.all(address)),
     groups: table(address => admin.topics.groups(address)),
     overviews: table(address => queryOverview(admin, clock, address)),
-    trends: new LagTrends(),
     drains: table(address => admin.caller.query(address, RequestCode.GET_DRAIN_STATUS)),
     open: table(address => admin.tracking.open(address).catch(withoutFigures)),
     knownOpen: table(address =>

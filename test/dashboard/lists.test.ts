@@ -154,6 +154,8 @@ t.test('figures are summed over broker groups, and marked if one is old or down'
   advance(58_000)
   t.match(await rows('/groups'), [{ lag: 160, outlook: 'catchingUp' }])
   t.match(await console.text('/groups'), '≈ 4 min')
+  t.equal((await console.post('resumeGroup', { group: 'G' })).status, 200)
+  t.match(await console.text('/groups'), '≈ 4 min', 'also after an action')
   advance(60_000)
   t.match(await console.text('/groups/G'), 'not catching up')
 
