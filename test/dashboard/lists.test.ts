@@ -251,3 +251,14 @@ t.test(
     t.match(text, '<code>mqadmin drainBrokerGroup -b b-1</code>')
   }
 )
+
+t.test('the tail of an idle topic reports no skipped messages', async t => {
+  const cluster = await startCluster(t, 1)
+  const { store } = await cluster.settled()
+  await cluster.topic('Orders', 3)
+  await Promise.all(
+    Array.from({ length: 90 }, (_, i) => send(store, message('Orders', i % 3, 'x')))
+  )
+  const { console } = await open(t, cluster.nameServer)
+  t.match(await console.json('/messages/tail?topic=Orders'), { rows: { length: 64 }, skipped: 0 })
+})

@@ -56,7 +56,8 @@ export async function loadTail(source: ClusterSource, query: PageQuery): Promise
   const skipped = parts.reduce((sum, part) => sum + part.skipped, 0)
   return {
     rows: rows.slice(0, ROWS_MAX),
-    skipped: skipped + Math.max(0, rows.length - ROWS_MAX),
+    // The first response only omits older messages.
+    skipped: query.of('after') === '' ? 0 : skipped + Math.max(0, rows.length - ROWS_MAX),
     next: positionText(queues.map((queue, i) => [queue, parts[i]!.offset]))
   }
 }
