@@ -252,7 +252,7 @@ t.test(
   }
 )
 
-t.test('the tail of an idle topic reports no skipped messages', async t => {
+t.test('the page of a topic has its figures, and its tail has skipped nothing', async t => {
   const cluster = await startCluster(t, 1)
   const { store } = await cluster.settled()
   await cluster.topic('Orders', 3)
@@ -261,4 +261,5 @@ t.test('the tail of an idle topic reports no skipped messages', async t => {
   )
   const { console } = await open(t, cluster.nameServer)
   t.match(await console.json('/messages/tail?topic=Orders'), { rows: { length: 64 }, skipped: 0 })
+  t.match(await console.text('/topics/Orders'), /<dt>Size<.*<dd>90<.*<dt>Retention</s)
 })

@@ -5,7 +5,7 @@ import { isSystemTopic, type TopicOverview } from '../../protocol/index.ts'
 import { withoutFigures } from '../overview.ts'
 import { matchesSearch, type PageQuery, paginate, type TablePage } from '../page.ts'
 import { type Sorting, sortRows } from '../sorting.ts'
-import type { ClusterSource } from '../source.ts'
+import type { BrokerLocation, ClusterSource } from '../source.ts'
 import { isChosen, kindOf, ownTopics, TOPIC_KINDS, type TopicKind } from './kinds.ts'
 
 export const topicRow = z.object({
@@ -27,6 +27,15 @@ export const topicRow = z.object({
   putTps: z.number().describe('messages stored per second, over the last minute')
 })
 export type TopicRow = z.output<typeof topicRow>
+
+export const topicFigures = topicRow.pick({
+  bytes: true,
+  isEstimate: true,
+  messages: true,
+  isPartial: true,
+  retentionMs: true
+})
+type TopicFigures = z.output<typeof topicFigures>
 
 export const topicTotals = z.object({
   logBytes: z.int().describe('size of the logs of the broker groups that report it'),
@@ -105,6 +114,19 @@ export async function loadTopics(
   await Promise.all(part.rows.map(addRates))
   const logBytes = overviews.reduce((sum, each) => sum + (each?.logBytes ?? 0), 0)
   return { ...part, logBytes, kinds: bytesByKind(all), isPartial: all.some(row => row.isPartial) }
+}
+
+/** Sums the figures of one topic over the broker groups that have it. */
+export async function figuresOf(
+  source: ClusterSource,
+  name: string,
+  locations: readonly BrokerLocation[]
+): Promise<TopicFigures> {
+  const row = newRow(name, 'normal', (await source.unhealthy()).silent.length > 0)
+  const requests = locations.map(each => source.overview(each).catch(withoutFigures))
+  for (const overview of await Promise.all(requests)) addFigures(row, overview?.topics.get(name))
+  const { bytes, isEstimate, messages, isPartial, retentionMs } = row
+  return { bytes, isEstimate, messages, isPartial, retentionMs }
 }
 
 function newRow(name: string, kind: TopicKind, isPartial: boolean): TopicRow {

@@ -92,7 +92,7 @@ function nameCell({ name, kind, queues }: TopicRow, view: View): Html {
   return kind === 'system' && queues === 0 ? noWrap(name) : topicLink(view, name)
 }
 
-function sizeCell({ bytes, isPartial, isEstimate }: TopicRow): string {
+function sizeCell({ bytes, isPartial, isEstimate }: Topic | TopicRow): string {
   return isEstimate && !isPartial ? `≈ ${size(bytes)}` : atLeast(size(bytes), isPartial)
 }
 
@@ -100,7 +100,7 @@ function lagCell({ lag, lagGroup, isLagPartial }: TopicRow, view: View): Html {
   return html`${atLeast(number(lag), isLagPartial)}${lagGroup === '' ? '' : html`<small>${groupLink(view, lagGroup)}</small>`}`
 }
 
-function retention({ kind, retentionMs }: TopicRow, view: View): string {
+function retention({ kind, retentionMs }: Topic | TopicRow, view: View): string {
   if (retentionMs !== 0) return duration(retentionMs, view)
   return view.translate(kind === 'dead letters' ? 'until resolved' : 'no limit')
 }
@@ -119,9 +119,15 @@ ${actionLink(view, 'deleteTopic', 'Delete', topic)}`
 }`
 }
 
-function topicBody({ name, kind, places, queues, groups, schema }: Topic, view: View): Html {
+function topicBody(topic: Topic, view: View): Html {
+  const { name, kind, places, queues, groups, schema } = topic
   const { translate } = view
-  return html`${definitionList([[translate('Kind'), translate(kind)]])}
+  return html`${definitionList([
+    [translate('Kind'), translate(kind)],
+    [translate('Size'), sizeCell(topic)],
+    [translate('Messages'), atLeast(number(topic.messages), topic.isPartial)],
+    [translate('Retention'), retention(topic, view)]
+  ])}
 ${chart(view, 'Messages per second', [
   [translate('In'), seriesOf.topicIn(name)],
   [translate('Out'), seriesOf.topicOut(name)]

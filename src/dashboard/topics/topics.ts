@@ -7,6 +7,7 @@ import type { PageQuery } from '../page.ts'
 import { schema } from '../schemas/schemas.ts'
 import type { ClusterSource } from '../source.ts'
 import { isUserTopic, kindOf, ownTopics, TOPIC_KINDS } from './kinds.ts'
+import { figuresOf, topicFigures } from './topicList.ts'
 
 const queueRow = z.object({
   broker: z.string(),
@@ -28,6 +29,7 @@ const topicLocation = z.object({
 export const topicResponse = z.object({
   name: z.string(),
   kind: z.enum(TOPIC_KINDS),
+  ...topicFigures.shape,
   places: z.array(topicLocation),
   queues: z.array(queueRow),
   groups: z.array(z.object({ name: z.string(), lag: z.int() })),
@@ -69,6 +71,7 @@ export async function loadTopic(source: ClusterSource, query: PageQuery): Promis
   return {
     name,
     kind: config === undefined ? 'normal' : kindOf(config, ownTopics(await source.clusters())),
+    ...(await figuresOf(source, name, configs)),
     places: locationsOf(route),
     queues,
     groups: Array.from(lags, ([name, lag]) => ({ name, lag })),
