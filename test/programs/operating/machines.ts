@@ -110,13 +110,17 @@ export class Machine {
 
   /** Kills servers with their supervisors; all of them by default. */
   async kill(...services: string[]): Promise<void> {
-    for (const service of services.length > 0 ? services : [...this.#servers.keys()]) {
-      const group = this.#servers.get(service)
-      this.#servers.delete(service)
-      if (group === undefined || !isRunning(group)) continue
-      process.kill(-group, 'SIGKILL')
-      while (isRunning(group)) await pause(50)
-    }
+    for (const service of services.length > 0 ? services : [...this.#servers.keys()])
+      await this.stop(service, 'SIGKILL')
+  }
+
+  /** Signals a server, and resolves when it has exited. */
+  async stop(service: string, signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
+    const group = this.#servers.get(service)
+    this.#servers.delete(service)
+    if (group === undefined || !isRunning(group)) return
+    process.kill(-group, signal)
+    while (isRunning(group)) await pause(50)
   }
 
   /** Suspends all servers for a time. */

@@ -149,7 +149,8 @@ t.test('a second site: a drill, then a loss, the failback and its quarantine', R
 })
 
 t.test('a message that is damaged on all members is written off', RECIPE, async t => {
-  for (const machine of members) await machine.kill('broker')
+  // A shutdown writes a checkpoint, so that the state has the entry's effects.
+  await Promise.all(members.map(machine => machine.stop('broker')))
   for (const machine of members)
     await machine.run(`LC_ALL=C sed -i 's/"third"/"thirt"/' ${STORE}/raft/data/0*`)
   await Promise.all(members.map(machine => machine.start('broker')))
