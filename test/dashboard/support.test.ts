@@ -127,7 +127,7 @@ t.test('the console shows what needs a person, and resolves it exactly once', as
     t.strictSame(await findings('deadLetters'), [])
     await act('resendDeadLetters', of(2))
     t.strictSame(
-      (await got.reach(9)).slice(5).sort((a, b) => a - b),
+      (await got.reach(9)).slice(5).sort((a, b) => Number(a) - Number(b)),
       [1, 2, 3, 4]
     )
     t.match(await console.text('/groups/billing'), '5, set by its consumers')

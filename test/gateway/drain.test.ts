@@ -167,7 +167,7 @@ t.test('JMS subscriptions and temporary queues outlive their broker group', asyn
   await jms.send(news, { body: 'after' })
   await jms.send(connection.open_sender(replies.source.address), { body: 'reply' })
   await eventually(async () => got.size === 4)
-  t.strictSame([...got].sort(compareText), ['after', 'before', 'during', 'reply'])
+  t.strictSame([...got].map(String).sort(compareText), ['after', 'before', 'during', 'reply'])
 })
 
 t.test('a gateway finishes an abandoned move, and a late copy changes nothing', async t => {

@@ -49,7 +49,7 @@ t.test('keepalived hears of changes when they happen', async t => {
   })
   await group.kill(leader)
   t.strictSame(
-    (await Promise.all(changes)).sort((a, b) => a - b),
+    (await Promise.all(changes)).sort((a, b) => a! - b!),
     [200, 503]
   )
 })

@@ -51,7 +51,7 @@ t.test('with slaveReadEnable, a busy leader spreads its pulling groups over foll
   const allSuggest = (ids: readonly string[]) =>
     eventually(async () => {
       const all = await Promise.all(group.brokers.map(each => suggestedBy(each)))
-      const named = [...new Set(all.flat())].sort(compareText)
+      const named = [...new Set(all.flat())].map(String).sort(compareText)
       return new Set(all.map(String)).size === 1 && String(named) === String(ids.toSorted())
     })
 

@@ -426,7 +426,7 @@ t.test('with one broker', async t => {
       if (message.json() === 'a') t.match(message, { tag: 'T', keys: ['k'] })
       await resend()
     }
-    t.strictSame([...(await got.reach(2))].sort(compareText), ['a', 'b'])
+    t.strictSame([...(await got.reach(2))].map(String).sort(compareText), ['a', 'b'])
     t.strictSame(await read(), [], 'those that were sent again are not shown again')
     const all: unknown[] = []
     for await (const { message } of mq.deadLetters('burying', { all: true })) all.push(message)
