@@ -61,10 +61,8 @@ export const consumptionAdminHandlers: Handlers<AdminContext> = {
           const stats = ConsumeStats.of()
           if (isSummed) await addSum(stats, group, settings, broker, yielder)
           else await addTopic(stats, group, settings, settings.writeQueueNums, broker, yielder)
-          for (const [
-            ,
-            { brokerOffset, consumerOffset, pullOffset, finished = 0 }
-          ] of stats.offsetTable) {
+          for (const [, row] of stats.offsetTable) {
+            const { brokerOffset, consumerOffset, pullOffset, finished = 0 } = row
             list.totalDiff += brokerOffset - consumerOffset - finished
             list.totalInflightDiff += pullOffset - consumerOffset - finished
           }
