@@ -16,6 +16,7 @@ import { CLUSTER } from '../../src/store/index.ts'
 import { DiskValues } from '../../src/store/values/diskValues.ts'
 import { eventually, until } from '../broker/helpers.ts'
 import { backendOf, startCluster } from '../client/cluster.ts'
+import { followsChecklist } from '../helpers/checklist.ts'
 import { platform } from '../helpers/platform.ts'
 import { MqttClient, startGateway } from './mqttClient.ts'
 
@@ -176,7 +177,8 @@ t.test(
     const idle = await client(lasting('idle'))
     await control.publish('Fleet/idle', 'new')
     t.equal((await idle.message()).text, 'new')
-    t.equal(reads().length, 0)
+    // With accounts, the device's own message at offset 1 is read again after the access check.
+    t.equal(reads().filter(({ args }) => !followsChecklist || args[0] !== 1).length, 0)
     t.equal((await (await client(lasting('busy'))).message()).text, 'missed')
   }
 )
