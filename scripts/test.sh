@@ -2,7 +2,7 @@
 # Installs, builds, and runs the tests that need only Node.js. The last line counts their cases.
 #   --all   also types, format and lint, long tests, and tests with other programs, such as Chromium, where installed
 #   --fast  only the files whose first line is "// tier: fast"
-# Further arguments select files by the start of their paths: scripts/test.sh --all test/raft
+# Further arguments select files by the start of their paths, and omit format and lint: scripts/test.sh --all test/raft
 # TEST_MEMORY=FOLDER puts the test directories there: by default /dev/shm, except with --all.
 # If TAP_REPORTS is set, the reports are kept in that folder.
 set -eu
@@ -27,7 +27,7 @@ fi
 # Programs in the background ignore SIGINT.
 trap 'trap "" TERM; kill 0; exit 130' INT
 status=0
-if [ "${1:-}" = --all ]; then
+if [ "$*" = --all ]; then
   if node_modules/.bin/biome check . >&2; then verdict=ok; else verdict="not ok"; fi
   echo "$verdict 1 - format and lint" >"$reports/lint.tap"
 fi &
