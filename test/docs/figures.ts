@@ -252,10 +252,9 @@ const FIGURES: Readonly<Record<string, () => string>> = {
   securedNode: () => nodeOf('rocketmq5-tls'),
   cpuVendor: () => /× (\w+)/.exec(run('rocketmq5').machine)![1]!,
   cpuFamily: () => /× \S+ (\w+)/.exec(run('rocketmq5').machine)![1]!,
-  javaRatio: () => ratioOf('rocketmq5', 'java'),
-  javaLedgerRatio: () => ratioOf('rocketmq', 'java'),
-  javaMemory: () => whole(memoryOf(reportsOf('rocketmq5', 'java'))),
-  javaPeerMemory: () => whole(memoryOf(reportsOf('rocketmq5', 'java', 1))),
+  javaRatio: () => ratioOf('rocketmq5-tls', 'java'),
+  javaMemory: () => whole(memoryOf(reportsOf('rocketmq5-tls', 'java'))),
+  javaPeerMemory: () => whole(memoryOf(reportsOf('rocketmq5-tls', 'java', 1))),
   rate: () => whole(rateOf(reportsOf('rocketmq5', '1k'))),
   rateMin: () => whole(Math.min(...ratesBesidePeers())),
   rateMax: () => whole(Math.max(...ratesBesidePeers())),
@@ -269,11 +268,11 @@ const FIGURES: Readonly<Record<string, () => string>> = {
 /** The pages with figures, and the phrases of their text that contain one. */
 const PHRASES: Readonly<Record<string, readonly string[]>> = {
   'README.md': [
-    'sends {javaRatio} times as many messages as with RocketMQ 5.5.1 (with fsync), and {javaLedgerRatio} times',
+    'sends {javaRatio} times as many messages as with RocketMQ 5.5.1',
     'uses {javaMemory} MiB under that load, where RocketMQ uses {javaPeerMemory} MiB'
   ],
   'README.zh-CN.md': [
-    '是 RocketMQ 5.5.1（同步刷盘）的 {javaRatio} 倍、DLedger（异步刷盘）的 {javaLedgerRatio} 倍',
+    '是 RocketMQ 5.5.1 的 {javaRatio} 倍',
     'Leader 占用 {javaMemory} MiB，RocketMQ 占用 {javaPeerMemory} MiB'
   ],
   'bench/README.md': [
