@@ -1,7 +1,15 @@
 import { html } from 'hono/html'
 import { type Html, page, type View } from '../page.ts'
 import { isText } from '../texts/texts.ts'
-import { actionLink, number, percent, table, time, UNKNOWN, withCommands } from '../views/html.ts'
+import {
+  actionLink,
+  duration,
+  number,
+  percent,
+  table,
+  UNKNOWN,
+  withCommands
+} from '../views/html.ts'
 import { attentionList, attentionResponse, loadAttention } from './attention.ts'
 import {
   type BrokerGroup,
@@ -139,11 +147,12 @@ ${table(
 )}`
 }
 
-/** Links to the broker, with its version and the time of its start. */
-function addressLink({ address, brokerId, stats }: Member, { to, translate }: View): Html {
+/** Links to the broker, with its version and uptime. */
+function addressLink({ address, brokerId, stats }: Member, view: View): Html {
   if (brokerId === null) return html`<span class="whole">${address}</span>`
-  return html`<a class="whole" href="${to(`/brokers/${encodeURIComponent(address)}`)}">${address}</a>
-${stats === null ? '' : html`<small>${stats.software} ${stats.version}</small><small>${translate('started')} ${time(stats.startedMs)}</small>`}`
+  const uptime = duration(stats?.startedMs ? Math.max(0, view.nowMs - stats.startedMs) : null, view)
+  return html`<a class="whole" href="${view.to(`/brokers/${encodeURIComponent(address)}`)}">${address}</a>
+${stats === null ? '' : html`<small>${stats.software} ${stats.version}</small><small>${view.translate('uptime {0}', uptime)}</small>`}`
 }
 
 function latencyBound(ms: number | null | undefined): string {

@@ -26,7 +26,7 @@ export const CHINESE_JOBS = {
   '{0} supports feature level {1}. Run mqadmin upgradeFeatureLevel when you no longer need a downgrade.':
     '{0} 支持特性级别 {1}。确定不再降级后，请运行 mqadmin upgradeFeatureLevel。',
   '{0} is paused, and has a lag of {1}': '消费组 {0} 已暂停，堆积 {1} 条',
-  started: '启动于',
+  'uptime {0}': '已运行 {0}',
   Resume: '恢复',
   paused: '已暂停',
   'partly paused': '部分暂停',
