@@ -42,9 +42,9 @@ async function copiesOf({ cluster }: Environment): Promise<number> {
   return queues.maxOffset('%RETRY%jobs', 0) + tables.timers.count
 }
 
-scripted('the lag of a group begins at its oldest running job', async environment => {
+scripted('the lag of a group has its running and waiting jobs', async environment => {
   await interrupted(environment)
-  expect(await lagOf(environment), '4')
+  expect(await lagOf(environment), '3')
 })
 
 for (const [how, attempt] of [
