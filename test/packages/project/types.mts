@@ -34,8 +34,7 @@ export async function use(): Promise<number> {
   // @ts-expect-error the total is missing
   await mq.send(Orders, { id: 1 })
   const sendBooked = mq.transactional(Orders, ({ id }) => id === 1, { producerGroup: 'booking' })
-  // The spellings of 0.2.0.
-  mq.transactional(Orders, () => true, { group: 'former' })
+  // The spelling of 0.2.0.
   await using admin: Admin = new FormerAdmin({ nameServers: cluster.address })
   await admin.route('Orders')
   const booked: string = await sendBooked({ id: 1, total: 2 }, async () => 'booked')
