@@ -2,8 +2,6 @@
  * Decides which states of a core count as equal. Time is removed: every timeout may expire at any
  * moment, and no lease ever protects a leader. docs/internals/exhaustive-check.md has the reasons.
  */
-
-import { compareText } from '../../../src/protocol/index.ts'
 import type { Message } from '../../../src/raft/core/index.ts'
 import { LEADERLESS_TIMEOUTS } from '../../../src/raft/core/powerLossRecovery.ts'
 import { followerRole, type RaftState } from '../../../src/raft/core/state.ts'
@@ -106,17 +104,19 @@ function flatten(value: unknown, parts: unknown[]): void {
     for (const item of value) flatten(item, parts)
   } else if (value instanceof Map) {
     parts.push(`{${value.size}`)
-    for (const key of [...value.keys()].sort((a, b) => compareText(`${a}`, `${b}`))) {
+    for (const key of [...value.keys()].sort(byText)) {
       parts.push(key)
       flatten(value.get(key), parts)
     }
   } else if (value instanceof Set) {
-    flatten(
-      [...value].sort((a, b) => compareText(`${a}`, `${b}`)),
-      parts
-    )
+    flatten([...value].sort(byText), parts)
   } else {
     const fields = value as Record<string, unknown>
     for (const name in fields) if (!OMITTED.has(name)) flatten(fields[name], parts)
   }
+}
+
+/** Orders the distinct members of a set. */
+function byText(a: unknown, b: unknown): number {
+  return `${a}` < `${b}` ? -1 : 1
 }
