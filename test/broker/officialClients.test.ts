@@ -72,6 +72,15 @@ t.test("without a leader, Go's send-back gets no response, and C++ gets its offs
   })
 })
 
+t.test("a follower forwards the leader's rejection of a malformed offset query", async t => {
+  const { followers } = await (await Group.start(t)).settled()
+  const java = clientOf(t, JAVA, 'java', followers[0])
+  t.match(await java.invoke(RequestCode.QUERY_CONSUMER_OFFSET, { topic: 'T', queueId: 0 }), {
+    code: ResponseCode.SYSTEM_ERROR,
+    remark: /consumerGroup is missing/
+  })
+})
+
 t.test('a member is filtered neither by the tags of another, nor of one that has left', async t => {
   const [go, java] = [clientOf(t, GO), clientOf(t, JAVA)]
   for (const tags of ['paid', 'refunded', 'other']) await java.send('Tags', tags, { tags })

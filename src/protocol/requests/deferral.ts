@@ -3,6 +3,7 @@ import { OWN_LANGUAGE, type RemotingCommand } from '../frames/command.ts'
 import { LanguageCode } from '../frames/languageCodes.ts'
 import { pullAgain } from '../pullAgain.ts'
 import { ResponseCode } from '../responseCodes.ts'
+import { reportsBadField } from './fields.ts'
 import { declarations, RequestCode } from './registry.ts'
 
 /** The fields that select a deferral. Without a code, every response is sent as it is. */
@@ -42,6 +43,8 @@ export function safeResponse(request: Deferrable, reply: RemotingCommand): Remot
   if (reply.code === ResponseCode.SUCCESS) return reply
   const { silence, emptyPull } = declarations.get(request.code ?? -1) ?? {}
   const isOwn = request.language === OWN_LANGUAGE
+  // A follower or proxy has this from the leader. No retry can succeed.
+  if (silence && reportsBadField(reply.remark)) return reply
   // SYSTEM_ERROR is a failure of the store, or a denial of a 4.x account, which our client reports.
   if (silence)
     return isTemporary(reply) || (reply.code === ResponseCode.SYSTEM_ERROR && !isOwn) ? null : reply

@@ -1,6 +1,8 @@
 /** The kinds of header fields, and typed access to a header. On the wire, all values are text. */
 import { ProtocolError } from '../errors.ts'
 
+const BAD_FIELD = 'the header field'
+
 export type ExtFields = Readonly<Record<string, string>> | null
 
 interface Values {
@@ -57,7 +59,12 @@ export type FieldError = (name: string, text?: string) => Error
 
 export const badField: FieldError = (name, text) => {
   const problem = text === undefined ? 'missing' : `'${text.slice(0, 40)}', not an integer`
-  return new ProtocolError('LMQ_BAD_HEADER', `the header field ${name} is ${problem}`)
+  return new ProtocolError('LMQ_BAD_HEADER', `${BAD_FIELD} ${name} is ${problem}`)
+}
+
+/** Returns whether a response's remark is from `badField`. RocketMQ has no code for that error. */
+export function reportsBadField(remark: string | null): boolean {
+  return remark?.startsWith(BAD_FIELD) === true
 }
 
 export type HeaderReader = (texts: ExtFields, error: FieldError) => unknown
