@@ -109,10 +109,10 @@ export class WellBehavedClient {
     return complaints
   }
 
+  /** Waits for the leader, because some of the fuzzer's requests are valid leadership transfers. */
   async #broker(): Promise<string> {
-    const [leader] = await this.#admin.leaders(this.#cluster)
-    if (leader === undefined) throw new Error('the cluster has no leader')
-    return leader
+    for await (const leader of this.#admin.eachLeader(this.#cluster)) return leader
+    throw new Error('the cluster has no broker group')
   }
 
   async close(): Promise<void> {
