@@ -236,6 +236,7 @@ const TABLES: Readonly<Record<string, () => string>> = {
   kinds: kindsTable,
   sizing: sizingTable,
   release: () => runsTable('release'),
+  previous: () => runsTable('previous'),
   earlier: () => runsTable('earlier'),
   search: searchTable
 }
