@@ -4,6 +4,8 @@ import { type Clock, getOrInsert } from '../platform/index.ts'
 import {
   type ConsumeStatsList,
   DLQ_PREFIX,
+  diffOf,
+  type OffsetWrapper,
   Overview,
   RequestCode,
   ResponseCode
@@ -68,15 +70,10 @@ function fromOffsets({ consumeStatsList }: ConsumeStatsList): Overview {
  * offsets in that topic if some were resent.
  */
 export function lagOf(
-  offsets: Iterable<
-    readonly [
-      { readonly topic: string },
-      { brokerOffset: number; consumerOffset: number; finished?: number | undefined }
-    ]
-  >
+  offsets: Iterable<readonly [{ readonly topic: string }, OffsetWrapper]>
 ): number {
   let lag = 0
-  for (const [{ topic }, { brokerOffset, consumerOffset, finished = 0 }] of offsets)
-    if (!topic.startsWith(DLQ_PREFIX)) lag += Math.max(0, brokerOffset - consumerOffset - finished)
+  for (const [{ topic }, offset] of offsets)
+    if (!topic.startsWith(DLQ_PREFIX)) lag += Math.max(0, diffOf(offset))
   return lag
 }

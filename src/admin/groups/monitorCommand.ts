@@ -2,6 +2,7 @@ import { describeQueue, isRejection, queueKey, subscribeQueues } from '../../cli
 import { reasonOf } from '../../platform/index.ts'
 import {
   type ConsumerRunningInfo,
+  diffOf,
   OffsetMovedEvent,
   type OffsetWrapper,
   type QueueTable,
@@ -17,7 +18,7 @@ import { fieldsText, textOf, timeWithMillis } from '../text/format.ts'
 import { problemText, type QueueProblem, queueProblems } from '../text/runningInfoText.ts'
 import { haveSameSubscriptions, runningInfoOf } from './consumerStatusCommand.ts'
 import { brokerOf, connectionOf } from './groupCommands.ts'
-import { diffOf, progressOf } from './progressCommand.ts'
+import { progressOf } from './progressCommand.ts'
 
 const ROUND_SECONDS = 60
 const RULE = '='.repeat(41)

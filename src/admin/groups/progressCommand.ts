@@ -8,6 +8,7 @@ import {
   queueKey
 } from '../../client/index.ts'
 import {
+  diffOf,
   type OffsetWrapper,
   type QueueTable,
   RETRY_PREFIX,
@@ -121,11 +122,6 @@ export async function progressOf(
     tps += stats.consumeTps
   })
   return { table, tps }
-}
-
-/** Returns the number of messages that the group has not consumed. */
-export function diffOf(offset: OffsetWrapper): number {
-  return offset.brokerOffset - offset.consumerOffset - (offset.finished ?? 0)
 }
 
 /**

@@ -1,5 +1,6 @@
 /** Converts the responses of servers to results. */
 import type { OffsetWrapper } from '../../protocol/index.ts'
+import { diffOf } from '../../protocol/index.ts'
 import { format, textOf } from './format.ts'
 
 /** Key of the response behind a result, for text that repeats it verbatim. JSON omits symbols. */
@@ -15,13 +16,9 @@ export function timeOrNull(wallMs: number): number | null {
 }
 
 /** Returns a group's progress in a queue. `diff` counts the messages that it has not consumed. */
-export function progressValue({
-  brokerOffset,
-  consumerOffset,
-  finished = 0,
-  lastTimestamp
-}: OffsetWrapper) {
-  const diff = brokerOffset - consumerOffset - finished
+export function progressValue(offset: OffsetWrapper) {
+  const { brokerOffset, consumerOffset, lastTimestamp } = offset
+  const diff = diffOf(offset)
   return { brokerOffset, consumerOffset, diff, lastTimestamp: timeOrNull(lastTimestamp) }
 }
 

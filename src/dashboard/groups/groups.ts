@@ -7,7 +7,7 @@ import {
   isRejection,
   type SubscriptionGroupConfig
 } from '../../client/index.ts'
-import { isGroupTopic, isSystemGroup, ResponseCode } from '../../protocol/index.ts'
+import { diffOf, isGroupTopic, isSystemGroup, ResponseCode } from '../../protocol/index.ts'
 import { softwareOf, versionOf } from '../clients/software.ts'
 import { NotFoundError } from '../errors.ts'
 import { matchesSearch, type PageQuery, paginate, type TablePage } from '../page.ts'
@@ -253,7 +253,7 @@ export async function loadGroup(
     client: owners.get(queue) ?? '',
     brokerOffset: offset.brokerOffset,
     consumerOffset: offset.consumerOffset,
-    lag: Math.max(0, offset.brokerOffset - offset.consumerOffset - (offset.finished ?? 0)),
+    lag: Math.max(0, diffOf(offset)),
     inFlight: Math.max(0, offset.pullOffset - offset.consumerOffset - (offset.finished ?? 0)),
     lastMs: offset.lastTimestamp
   }))

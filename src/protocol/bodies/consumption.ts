@@ -60,6 +60,11 @@ export interface OffsetWrapper extends BeanOf<typeof offsetWrapperFields> {}
 /** @internal */
 export const OffsetWrapper: Bean<OffsetWrapper> = bean('OffsetWrapper', offsetWrapperFields)
 
+/** Returns the number of messages that the group has not consumed. @internal */
+export function diffOf({ brokerOffset, consumerOffset, finished = 0 }: OffsetWrapper): number {
+  return brokerOffset - consumerOffset - finished
+}
+
 /**
  * Body of a message on OFFSET_MOVED_EVENT, which 4.9 brokers write when a consumer requests deleted
  * messages.

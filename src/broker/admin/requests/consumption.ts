@@ -1,6 +1,7 @@
 import {
   ConsumeStats,
   ConsumeStatsList,
+  diffOf,
   type OffsetWrapper,
   QueryConsumeTimeSpanBody,
   type QueueTimeSpan,
@@ -62,8 +63,8 @@ export const consumptionAdminHandlers: Handlers<AdminContext> = {
           if (isSummed) await addSum(stats, group, settings, broker, yielder)
           else await addTopic(stats, group, settings, settings.writeQueueNums, broker, yielder)
           for (const [, row] of stats.offsetTable) {
-            const { brokerOffset, consumerOffset, pullOffset, finished = 0 } = row
-            list.totalDiff += brokerOffset - consumerOffset - finished
+            const { consumerOffset, pullOffset, finished = 0 } = row
+            list.totalDiff += diffOf(row)
             list.totalInflightDiff += pullOffset - consumerOffset - finished
           }
           useAliases(stats, request, broker)
