@@ -249,8 +249,9 @@ export const scenes: Record<string, (fixture: Fixture) => Promise<void>> = {
     await fire(alerts, outage, read)
     await fire([condition('tieredIndexing', follower)], () => cluster.run(follower))
     await cluster.whole()
-    const shrink = () => resize(cluster, IDS, tightMib(cluster, leader))
-    await fire([condition('tieredBacklogFillsDisk', leader)], shrink)
+    // Repeated, because the members first make space by deleting the segments that are uploaded.
+    const shrink = async () => resize(cluster, IDS, tightMib(cluster, leader))
+    await fire([condition('tieredBacklogFillsDisk', leader)], shrink, shrink)
     await fire([condition('tieredGap')], () =>
       cluster.set('tieredStoreDiskFullPolicy', 'DELETE_ANY')
     )
