@@ -252,6 +252,7 @@ export const scenes: Record<string, (fixture: Fixture) => Promise<void>> = {
     // Repeated, because the members first make space by deleting the segments that are uploaded.
     const shrink = async () => resize(cluster, IDS, tightMib(cluster, leader))
     await fire([condition('tieredBacklogFillsDisk', leader)], shrink, shrink)
+    await cluster.set('lossWarningHours', 24)
     await fire([condition('tieredGap')], () =>
       cluster.set('tieredStoreDiskFullPolicy', 'DELETE_ANY')
     )
