@@ -168,7 +168,7 @@ export interface PeerStatus {
   readonly voter: boolean
   /** See `MemberStatus`. */
   readonly paused: boolean
-  /** Size of its disk, by its latest Hello; 0 if unknown. */
+  /** Size of its disk, by its latest Hello or pong; 0 if unknown. */
   readonly diskBytes: number
   /** Limit of its memory share `state`, by its latest Hello; 0 if unknown. */
   readonly stateBytes: number

@@ -329,6 +329,14 @@ export class Driver {
     return this.handshakes.hello()
   }
 
+  diskBytes(): number {
+    return this.handshakes.diskBytes
+  }
+
+  diskReported(peerId: string, diskBytes: number): void {
+    this.handshakes.recordDiskBytes(peerId, diskBytes)
+  }
+
   checkHello(hello: Hello): HandshakeRejection | null {
     const rejection = this.#checkOrigin(hello) ?? this.handshakes.checkHello(hello)
     if (rejection === null) this.transport.reconnectNow(hello.nodeId)

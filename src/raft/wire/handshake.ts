@@ -102,7 +102,9 @@ export const helloReplyCodec = codec('HelloReply', helloReplyTable)
 
 const pongTable = {
   /** The sender's wall clock, ms since 1970; 0 if unknown. */
-  wallMs: ['uint64', 1]
+  wallMs: ['uint64', 1],
+  /** As in the Hello, because a volume can be expanded while it is in use; 0 from 0.4.0. */
+  diskBytes: ['uint64', 2]
 } as const
 
 export const pongCodec = codec('Pong', pongTable)

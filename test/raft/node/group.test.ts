@@ -288,3 +288,16 @@ t.test('whatever is killed or stopped, all apply one sequence and lose nothing o
   check()
   t.ok(truth.length > 20, `${truth.length} of ${proposed} proposals were committed`)
 })
+
+t.test('members learn of expanded disks without a new connection', async t => {
+  const cluster = await running(t, 3)
+  await cluster.leader()
+  const sizes = (): number[] =>
+    cluster.nodes.flatMap(({ raft }) => raft.status().peers.map(({ diskBytes }) => diskBytes))
+  // The first size may still arrive in a Hello.
+  for (const totalBytes of [2 ** 40, 2 ** 41]) {
+    for (const { raft } of cluster.nodes) raft.spaceSeen({ totalBytes, freeBytes: totalBytes }, 0)
+    await until(() => sizes().every(bytes => bytes === totalBytes), `disks of ${totalBytes} bytes`)
+  }
+  t.strictSame(sizes(), Array(6).fill(2 ** 41))
+})

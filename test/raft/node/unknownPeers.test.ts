@@ -302,6 +302,7 @@ async function streamTo(
     {
       hello: () => HELLO,
       peerTimeoutMs: () => 60_000,
+      diskReported() {},
       streamUp: () => null,
       streamDown: () => {},
       peerGone: () => {},
@@ -374,6 +375,7 @@ t.test('a member that does not read its replies loses its connection', async t =
   const inbound = new Inbound(createRealPlatform(), silentLogger, null, {
     hello: () => HELLO,
     peerTimeoutMs: () => 600_000,
+    diskBytes: () => 0,
     checkHello: () => null,
     inboundDown: peerId => lost.push(peerId),
     frame: () => {},

@@ -84,6 +84,11 @@ export class Handshakes {
     return this.#disks.get(id) ?? 0
   }
 
+  /** Replaces the size of the disk in a member's Hello with a newer one. */
+  recordDiskBytes(id: string, diskBytes: number): void {
+    this.#disks.set(id, diskBytes)
+  }
+
   /** Returns a member's memory for tables in bytes; 0 if it has not reported any. */
   stateBytesOf(id: string): number {
     return this.#stateLimits.get(id) ?? 0

@@ -43,6 +43,8 @@ const REJECTION_LOG_PERIOD_MS = 30_000
 
 export interface InboundEvents {
   hello(): Hello
+  /** Returns the size of this node's disk; 0 if unknown. */
+  diskBytes(): number
   /** Returns the time after which a silent connection is dead. */
   peerTimeoutMs(): number
   /** Returns null if the peer is accepted; its messages follow. */
@@ -191,7 +193,8 @@ export class Inbound {
               silentMs += IDLE_CHECK_MS
             })
           } else if (frame.type === FrameType.ping) {
-            const pong = pongCodec.encode({ wallMs: Math.max(0, Math.floor(clock.wallMs())) })
+            const wallMs = Math.max(0, Math.floor(clock.wallMs()))
+            const pong = pongCodec.encode({ wallMs, diskBytes: this.#events.diskBytes() })
             socket.write([encodeFrameHead(FrameType.pong, pong, 0)])
             traffic.secondPassed()
             session.pingedMs = clock.wallMs()

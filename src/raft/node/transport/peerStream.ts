@@ -71,6 +71,8 @@ export interface PeerStreamEvents {
    * is not the expected peer.
    */
   streamUp(peerId: string, reply: HelloReply): HandshakeRejection | null
+  /** The peer has reported the current size of its disk. */
+  diskReported(peerId: string, diskBytes: number): void
   /** An established connection was lost. */
   streamDown(peerId: string): void
   /**
@@ -414,7 +416,9 @@ export class PeerStream {
   #onPong({ header }: Frame): void {
     const nowMs = this.#platform.clock.monotonicMs()
     if (this.#process !== null) this.#process.lastSeenMs = nowMs
-    this.#pings.pong(pongCodec.decode(header).wallMs, nowMs)
+    const { wallMs, diskBytes } = pongCodec.decode(header)
+    this.#pings.pong(wallMs, nowMs)
+    if (this.up && diskBytes > 0) this.#events.diskReported(this.#id, diskBytes)
   }
 
   #closed(socket: Socket, error: Error | null): void {
