@@ -13,7 +13,7 @@ import { TargetProcess, type TargetReport } from './targetProcess.ts'
 
 /**
  * `node build/test/programs/robustness/badClients.js`: crowds of unpleasant clients, one kind after the other, beside a well-behaved one. Prints memory and
- * the well-behaved client's send latency before, with and after each crowd; the exit status is 1 when it was harmed. Needs `ulimit -n` of
+ * the well-behaved client's send latency before, with and after each crowd; the exit status is 1 when it was harmed. Needs Linux, and `ulimit -n` of
  * 12 000.
  */
 const PHASE_MS = 6_000

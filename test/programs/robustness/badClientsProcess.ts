@@ -9,7 +9,7 @@ import {
 } from '../../../src/protocol/index.ts'
 
 /**
- * Many clients in a separate process. crowd.ts starts it, configures it and stops it. It reports
+ * Many clients in a separate process. badClients.ts starts, configures and stops it. It reports
  * how many clients are connected, and when all have left.
  */
 export type Role = 'idle' | 'neverReading' | 'holding' | 'halfFrames' | 'heartbeats'
@@ -27,6 +27,8 @@ const PULLS_OF_ONE = 10_000
 /** Messages in queue 0 of the topic: pulls after them are held. */
 export const FAT_MESSAGES = 10
 const GROUPS_OF_ONE = 20
+/** Without accounts, limits are shared by host, so the well-behaved client needs another one. */
+const OWN_HOST = '127.0.0.2'
 
 let sockets: net.Socket[] = []
 
@@ -39,7 +41,7 @@ async function open(port: number, count: number): Promise<void> {
 
 function openOne(port: number): Promise<void> {
   return new Promise((resolve, reject) => {
-    const socket = net.connect({ port, host: '127.0.0.1', noDelay: true })
+    const socket = net.connect({ port, host: '127.0.0.1', localAddress: OWN_HOST, noDelay: true })
     socket.once('connect', () => {
       socket.off('error', reject)
       socket.on('error', () => {})
