@@ -1,4 +1,4 @@
-import type { Clock } from '../../../platform/index.ts'
+import { type Clock, extended } from '../../../platform/index.ts'
 import { OWN_LANGUAGE, OWN_VERSION } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
 import { QuotaUsage } from '../../../store/index.ts'
@@ -128,7 +128,7 @@ export class ClientIndex {
       return false
     }
     if (known !== undefined) this.remove(known)
-    const info = { ...client, connection, ...times, joinedMs: times.lastHeartbeatMs }
+    const info = extended(client, { connection, ...times, joinedMs: times.lastHeartbeatMs })
     members.set(connection.id, info)
     this.#bytes.add(ownerOf(info, connection), MEMBER_BYTES + clientId.length)
     this.#clients.set(clientId, (this.#clients.get(clientId) ?? new Set()).add(info))
