@@ -1,5 +1,6 @@
 import {
   challengeOf,
+  declarations,
   introductionRequest,
   membershipProof,
   type RemotingCommand,
@@ -55,13 +56,17 @@ export class MemberLinks {
 
   /**
    * Sends a request on this broker's own behalf. Resolves to the response; rejects if there is
-   * none. `timeoutMs` starts when the link is open, which takes 2 s at most.
+   * none, or if the request lacks the trait `sentByMembers`. `timeoutMs` starts when the link is
+   * open, which takes 2 s at most.
    */
   async invoke(
     address: string,
     command: RemotingCommand,
     timeoutMs: number
   ): Promise<RemotingCommand> {
+    // The receiver would deny it only with access control, which most tests lack.
+    if (declarations.get(command.code)?.sentByMembers !== true)
+      throw new Error(`request ${command.code} lacks the trait sentByMembers`)
     const link = this.find(address) ?? (await this.#opening.get(address)!)
     const mark = { address: this.#address, heldMs: 0 }
     return link.connection.invoke(wrapForwarded(command, mark), timeoutMs)

@@ -186,7 +186,7 @@ export const brokerRequests = {
     permission: clusterGet
   }),
 
-  RAFT_STATUS: define(710_001, [...status, 'servedAfterRemoval'], {
+  RAFT_STATUS: define(710_001, [...status, 'servedAfterRemoval', 'sentByMembers'], {
     response: { stateHash: optText },
     responseBody: bodies.RaftStatusBody,
     permission: { ...clusterGet, actions: ['Get', 'Backup'] }

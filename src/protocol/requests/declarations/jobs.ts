@@ -255,11 +255,15 @@ export const jobRequests = {
     permission: clusterGet
   }),
   /** Responds once the member hides the cancelled messages at the space-separated `positions`. */
-  GET_READ_OFFSETS: define(710_057, ['member', 'reads', 'errorCode', 'aboutThisMember'], {
-    fields: { topic: text, positions: optText },
-    responseBody: bodies.ReadOffsets,
-    permission: servers
-  }),
+  GET_READ_OFFSETS: define(
+    710_057,
+    ['member', 'reads', 'errorCode', 'aboutThisMember', 'sentByMembers'],
+    {
+      fields: { topic: text, positions: optText },
+      responseBody: bodies.ReadOffsets,
+      permission: servers
+    }
+  ),
   /**
    * One-way: names messages that a consumer may have prefetched (`queueId:offset`, separated by
    * spaces). With `revoke` it drops those that have not begun; `retryNow` ends their pause.
