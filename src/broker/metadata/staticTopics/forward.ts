@@ -3,6 +3,7 @@ import {
   type CodeOf,
   CommandFlag,
   type FieldsOf,
+  MessageProperty,
   ON_BEHALF_OF,
   type RemotingCommand,
   RequestCode,
@@ -28,6 +29,46 @@ export type SegmentFields = Partial<
  */
 const FORWARDED_REMARK = 'passed on for generation '
 
+/** What forwarding needs of the broker. */
+export type ForwardContext = Pick<MetadataContext, 'config' | 'gate' | 'otherGroups'>
+
+interface ForwardOptions extends Omit<InvokeOptions, 'signs'> {
+  /** See `Caller.account`. */
+  readonly account: string
+  /** Whether its fields are not those that the client signed. */
+  readonly isRewritten?: boolean
+}
+
+/**
+ * Forwards a request that has passed the gate to another group; see `OtherGroups.invoke`. That
+ * group checks it again, but sees this broker's address. If the client's signature would not do
+ * there, this broker signs on its behalf, as a proxy does.
+ */
+export function forwardToGroup(
+  brokerName: string,
+  command: RemotingCommand,
+  { config, gate, otherGroups }: ForwardContext,
+  { account, isRewritten = false, ...options }: ForwardOptions
+): Promise<RemotingCommand | null> {
+  const signs =
+    account !== '' &&
+    gate.authenticates(command) &&
+    config.settings.innerCredentials !== null &&
+    (gate.dependsOnHost(gate.signerOf(command)) ? !mayDispatch(command) : isRewritten)
+  if (!signs) return otherGroups.invoke(brokerName, command, options)
+  const extFields = { ...command.extFields, [ON_BEHALF_OF]: account }
+  return otherGroups.invoke(brokerName, { ...command, extFields }, { ...options, signs })
+}
+
+/**
+ * Returns whether a send or its batch may name light message queues. Only the storing group checks
+ * those, and it would grant a named user what any address may do.
+ */
+function mayDispatch({ extFields, body }: RemotingCommand): boolean {
+  const parts = [...Object.values(extFields ?? {}), body]
+  return parts.some(part => part?.includes(MessageProperty.INNER_MULTI_DISPATCH))
+}
+
 /**
  * Forwards a client's request to the group that leads its logical queue: clients notice that a
  * queue has moved only at their next route refresh. RocketMQ rejects the request, and sends fail
@@ -36,8 +77,8 @@ const FORWARDED_REMARK = 'passed on for generation '
 export async function forwardToOwner(
   command: RemotingCommand,
   { bname, gen }: Pick<Segment, 'bname' | 'gen'>,
-  broker: Pick<MetadataContext, 'otherGroups'>,
-  options: InvokeOptions = {}
+  broker: ForwardContext,
+  options: ForwardOptions
 ): Promise<RemotingCommand | null> {
   const { remark } = command
   const forwardedGeneration = remark?.startsWith(FORWARDED_REMARK)
@@ -47,7 +88,7 @@ export async function forwardToOwner(
     return response(ResponseCode.SERVICE_NOT_AVAILABLE, 'the queue is moving, try again')
   try {
     const passed = { ...command, remark: `${FORWARDED_REMARK}${gen}` }
-    return await broker.otherGroups.invoke(bname, passed, options)
+    return await forwardToGroup(bname, passed, broker, options)
   } catch (error) {
     return response(
       ResponseCode.SERVICE_NOT_AVAILABLE,

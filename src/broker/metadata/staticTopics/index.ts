@@ -1,4 +1,4 @@
-export { forwardToOwner } from './forward.ts'
+export { forwardToGroup, forwardToOwner } from './forward.ts'
 export { FORWARDED_FROM, ForwardDeduplicator, forwardedMessageOf } from './lateArrivals.ts'
 export {
   isLogical,

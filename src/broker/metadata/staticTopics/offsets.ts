@@ -65,7 +65,10 @@ async function handleLogically(
   const last = segments.at(-1)
   if (last === undefined) return unknownQueue(topic, queueId, brokerName)
   if (last.bname !== brokerName)
-    return await forwardToOwner(request, last, broker, { repeatable: true })
+    return await forwardToOwner(request, last, broker, {
+      account: caller.account,
+      repeatable: true
+    })
   const query: LogicalRequest['query'] = async (segment, fields = {}) => {
     if (segment.bname !== brokerName) return await querySegment(request, segment, fields, broker)
     const physical = { ...fields, queueId: segment.queueId, lo: false }

@@ -26,7 +26,7 @@ import { logicalResponse, type QueuePart } from './queuePart.ts'
 
 type Needs = Pick<
   MetadataContext,
-  'config' | 'store' | 'topics' | 'offsets' | 'otherGroups' | 'consumers'
+  'config' | 'gate' | 'store' | 'topics' | 'offsets' | 'otherGroups' | 'consumers'
 >
 
 /**
@@ -65,7 +65,8 @@ export class StaticPulls {
     if (last === undefined) return unknownQueue(topic, header.queueId, brokerName)
     if (last.bname !== brokerName) {
       const holdMs = (header.sysFlag & PullSysFlag.suspend) === 0 ? 0 : header.suspendTimeoutMillis
-      return forwardToOwner(request, last, this.#broker, { holdMs, repeatable: true })
+      const options = { account: caller.account, holdMs, repeatable: true }
+      return forwardToOwner(request, last, this.#broker, options)
     }
     const part = this.#partAt(topic, segments, header.queueOffset)
     if (part === null) return unknownQueue(topic, header.queueId, brokerName)

@@ -8,7 +8,7 @@ import {
   withFields
 } from '../../../protocol/index.ts'
 import type { MetadataContext } from '../context.ts'
-import { forwardToOwner, unknownQueue } from './forward.ts'
+import { type ForwardContext, forwardToOwner, unknownQueue } from './forward.ts'
 import { isLogical, ownersOf, type StaticTopic, segmentsOf } from './mapping.ts'
 
 /** The logical queue to which a message is sent, for the response to its producer. */
@@ -51,7 +51,8 @@ export function targetOfSend(
   topic: StaticTopic,
   queueId: number,
   request: RemotingCommand,
-  broker: Pick<MetadataContext, 'platform' | 'config' | 'otherGroups'>
+  account: string,
+  broker: ForwardContext & Pick<MetadataContext, 'platform'>
 ): StaticTarget | Promise<RemotingCommand | null> | RemotingCommand {
   const { brokerName } = broker.config.settings
   const named = isLogical(topic, request)
@@ -59,8 +60,10 @@ export function targetOfSend(
   const chosen = id >= 0 ? id : anyQueue(topic, brokerName, broker)
   const segment = segmentsOf(topic, chosen).at(-1)
   if (segment === undefined) return unknownQueue(topic, queueId, brokerName)
-  if (segment.bname !== brokerName)
-    return forwardToOwner(named ? request : withQueue(request, chosen), segment, broker)
+  if (segment.bname !== brokerName) {
+    const logical = named ? request : withQueue(request, chosen)
+    return forwardToOwner(logical, segment, broker, { account, isRewritten: !named })
+  }
   return { queueId: segment.queueId, logical: named ? { queueId: chosen, segment } : null }
 }
 

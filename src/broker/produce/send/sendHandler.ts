@@ -39,6 +39,7 @@ type Needs = Pick<
   ProduceContext,
   | 'platform'
   | 'config'
+  | 'gate'
   | 'store'
   | 'term'
   | 'topics'
@@ -225,7 +226,8 @@ class GeneralSend {
   /** Puts the message where its logical queue is. */
   #putStatic(topic: StaticTopic): HandlerResult {
     const header = this.#header
-    const sendTarget = targetOfSend(topic, header.queueId, this.#request, this.#broker)
+    const { account } = this.#caller
+    const sendTarget = targetOfSend(topic, header.queueId, this.#request, account, this.#broker)
     if (!('logical' in sendTarget)) return sendTarget
     header.queueId = sendTarget.queueId
     this.#logical = sendTarget.logical
@@ -252,7 +254,8 @@ class GeneralSend {
     return await forwardToOwner(
       request,
       { bname: successor!.brokerName, gen: successor!.atMs },
-      this.#broker
+      this.#broker,
+      { account: this.#caller.account }
     )
   }
 

@@ -17,6 +17,7 @@ import { clientOf } from '../../core/caller.ts'
 import type { Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { parseRecallHandle, type RecallHandle } from '../../produce/validation/recallHandle.ts'
+import { forwardToGroup } from '../../metadata/staticTopics/index.ts'
 import type { ScheduleContext } from '../context.ts'
 import { mayHaveBeenDue } from './timedDeliveries.ts'
 import type { TimerService } from './timerService.ts'
@@ -99,14 +100,15 @@ async function recall(
       // Clients send the handle of a group that is gone to any other.
       const passes =
         request.remark !== PASSED_ON && isGone(recordedGroups(broker).get(handle.brokerName)?.state)
-      return (passes ? await recallElsewhere(request, broker) : null) ?? illegal(MOVED)
+      return (passes ? await recallElsewhere(request, account, broker) : null) ?? illegal(MOVED)
     }
     // A message that is not found may have been delivered and trimmed.
     const recalled =
       waiting.length === 0
         ? !mayHaveBeenDue(broker.store.storeClock, handle.dueMs)
         : await timers.recall(waiting, moves, !isOwn && hasMoved())
-    const elsewhere = recalled && isOwn && hasMoved() && (await recallElsewhere(request, broker))
+    const elsewhere =
+      recalled && isOwn && hasMoved() && (await recallElsewhere(request, account, broker))
     if (elsewhere) return elsewhere
     if (recalled === false) return illegal(INVALID_TIMESTAMP)
     if (recalled) return responseTo(RequestCode.RECALL_MESSAGE, { msgId: handle.uniqueKey })
@@ -119,13 +121,14 @@ async function recall(
  */
 async function recallElsewhere(
   request: RemotingCommand,
+  account: string,
   broker: ScheduleContext
 ): Promise<RemotingCommand | null> {
   const passed = { ...request, remark: PASSED_ON }
   let recalled: RemotingCommand | null = null
   for (const [name, { state }] of recordedGroups(broker)) {
     if (name === broker.config.settings.brokerName || isGone(state)) continue
-    const reply = await broker.otherGroups.invoke(name, passed, { repeatable: true })
+    const reply = await forwardToGroup(name, passed, broker, { account, repeatable: true })
     if (reply === null || reply.code === ResponseCode.TOPIC_NOT_EXIST || reply.remark === MOVED)
       continue
     if (reply.code !== ResponseCode.SUCCESS) return response(reply.code, reply.remark)
