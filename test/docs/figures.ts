@@ -6,6 +6,9 @@ import { kindMedian } from '../../bench/report/kindFigures.ts'
 import type { Saved, SavedBacklog, SavedJobs } from '../../bench/report/results.ts'
 import { type ServiceSeries, serviceMedian } from '../../bench/report/serviceFigures.ts'
 import { generatedPage } from '../programs/interop/results.ts'
+import type { StepResult } from '../runner/runSchedule.ts'
+import { stepsOf } from '../runner/steps.ts'
+import { allSuites } from '../runner/suites.ts'
 import { code, table } from './markdown.ts'
 
 /** A run of `scripts/suite.sh`, in test/docs/results/runs.json. */
@@ -46,6 +49,12 @@ const TARGETS: Readonly<Record<string, string>> = {
 
 function json<T>(path: string): T {
   return JSON.parse(readFileSync(path, 'utf8'))
+}
+
+function jsonLines<T>(path: string): T[] {
+  return readFileSync(path, 'utf8')
+    .split('\n')
+    .flatMap(line => (line === '' ? [] : (JSON.parse(line) as T)))
 }
 
 const run = (name: string): Saved => json(`bench/results/${name}.json`)
@@ -199,6 +208,27 @@ function runsTable(name: string): string {
   return table(['check', 'suite', 'commit', 'size', 'failed'], rows)
 }
 
+/** Lists the suites of the long schedules by the last result of their steps. */
+function stepsTable(): string {
+  const results = jsonLines<StepResult>('test/docs/results/steps.jsonl')
+  const outcomes = { passed: true, '**failed**': false, 'not run': undefined }
+  const rows = (['night', 'release'] as const).flatMap(schedule => {
+    const all = stepsOf(allSuites(), schedule)
+    return Object.entries(outcomes).flatMap(([outcome, hasPassed]) => {
+      const steps = all.filter(
+        ({ title }) => results.findLast(result => result.title === title)?.hasPassed === hasPassed
+      )
+      if (steps.length === 0) return []
+      const suites = [...new Set(steps.map(({ suite }) => suite))].map(suite => {
+        const [count, of] = [steps, all].map(list => list.filter(s => s.suite === suite).length)
+        return code(suite.name) + (count === of ? '' : ` (${count} of ${of})`)
+      })
+      return [[code(schedule), outcome, `${steps.length} of ${all.length}`, suites.join(', ')]]
+    })
+  })
+  return table(['schedule', 'result', 'steps', 'suites'], rows)
+}
+
 /** Adds a search to a list. One that continues the last search extends it. */
 function joinSearches(all: Search[], next: Search): Search[] {
   const last = all.at(-1)
@@ -212,9 +242,7 @@ function joinSearches(all: Search[], next: Search): Search[] {
 }
 
 function searchTable(): string {
-  const rows = readFileSync('test/docs/results/search.jsonl', 'utf8')
-    .split('\n')
-    .flatMap(line => (line === '' ? [] : (JSON.parse(line) as Search)))
+  const rows = jsonLines<Search>('test/docs/results/search.jsonl')
     .filter(({ seeds = 0 }) => seeds > 0)
     .reduce(joinSearches, [])
     .map(({ target, commit, firstSeed, seeds, failed }) => [
@@ -238,6 +266,7 @@ const TABLES: Readonly<Record<string, () => string>> = {
   release: () => runsTable('release'),
   previous: () => runsTable('previous'),
   earlier: () => runsTable('earlier'),
+  steps: stepsTable,
   search: searchTable
 }
 

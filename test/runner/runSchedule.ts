@@ -29,7 +29,9 @@ export interface ScheduleOptions {
   readonly print: (text: string) => void
 }
 
-interface Result {
+/** The file `result.json` of a step, on one line. */
+export interface StepResult {
+  readonly title: string
   readonly hasPassed: boolean
   readonly seconds: number
   readonly commit: string
@@ -97,8 +99,9 @@ async function runStep(step: SuiteStep, options: ScheduleOptions): Promise<void>
   }).finally(() => closeSync(log))
   // Some suites end early and successfully on SIGTERM.
   if (signal.aborted) return
-  const result = { hasPassed, commit, seconds: Math.round((performance.now() - beganMs) / 1000) }
-  writeFileSync(path('result.new'), JSON.stringify(result))
+  const seconds = Math.round((performance.now() - beganMs) / 1000)
+  const result = { title: step.title, hasPassed, commit, seconds }
+  writeFileSync(path('result.new'), `${JSON.stringify(result)}\n`)
   renameSync(path('result.new'), path('result.json'))
   print(`${readFileSync(path('output.log'), 'utf8').trimEnd()}\n${lineOf(step, result)}`)
 }
@@ -109,11 +112,11 @@ function folderOf({ suite, argv, env }: SuiteStep, parent: string): string {
 }
 
 /** Returns null if the step has not finished. */
-function resultOf(step: SuiteStep, parent: string): Result | null {
+function resultOf(step: SuiteStep, parent: string): StepResult | null {
   const path = join(folderOf(step, parent), 'result.json')
-  return existsSync(path) ? (JSON.parse(readFileSync(path, 'utf8')) as Result) : null
+  return existsSync(path) ? (JSON.parse(readFileSync(path, 'utf8')) as StepResult) : null
 }
 
-function lineOf({ title, minutes }: SuiteStep, { seconds, hasPassed }: Result): string {
+function lineOf({ title, minutes }: SuiteStep, { seconds, hasPassed }: StepResult): string {
   return `# ${seconds} s (usually ${Math.round(minutes * 60)}): ${title}${hasPassed ? '' : ' FAILED'}`
 }
