@@ -676,3 +676,29 @@ t.test('a wrong unit from before there were checksums is noticed, and built agai
   t.strictSame((await pullAgain(again, 0)).texts, ['body 0', 'body 1', 'body 2', 'body 3'])
   await again.store.stop()
 })
+
+// Found by seed 2025069093.
+t.test('a queue is rebuilt without the damaged entries before a pending trim', async t => {
+  const root = t.testdir()
+  // The trim lies in the queue's first block, and in its second.
+  for (const min of [300, 1100]) {
+    const directory = join(root, String(min))
+    const first = await openLeader(directory, OPTIONS)
+    const { log } = first
+    await fill(first, min)
+    const [index, position] = [log.entries.length + 1, log.endPosition]
+    await fill(first, COUNT - min, min)
+    await first.store.stop()
+    await DAMAGE['a missing queue']!(directory)
+    const again = await openLeader(directory, { ...OPTIONS, log, state: first.state })
+    const readEntries = log.readEntries.bind(log)
+    log.readEntries = (from, maxBytes) =>
+      from < index ? Promise.reject(new Error('no peer has it')) : readEntries(from, maxBytes)
+    await again.store.execute({ type: 'trimPrefix', index, position })
+    for (const offset of [min, FILE_UNITS, COUNT - 1])
+      t.equal((await pullAgain(again, offset)).texts[0], `body ${offset}`)
+    t.equal(again.store.queues.minOffset('T', 0), min)
+    t.equal(await again.store.lookups.offsetByPosition('T', 0, position), min, 'the trim can go on')
+    await again.store.stop()
+  }
+})

@@ -15,7 +15,7 @@ import type { QueueFiles } from '../queues/queueFiles.ts'
 import type { QueueTable } from '../queues/queueTable.ts'
 import type { WholeLog } from '../read/wholeLog.ts'
 import { belongsToQueue } from '../storedMessageView.ts'
-import type { StoreTables } from '../tables/tables.ts'
+import type { Tables } from '../tables/tables.ts'
 import { tagsCodeOf } from '../tagsCode.ts'
 import { writtenOffBefore } from '../values/writtenOff.ts'
 import { type ScanVisitor, scanMessages } from './logScan.ts'
@@ -30,7 +30,7 @@ export interface QueueRepairHost {
   readonly queues: QueueTable
   readonly checkpoints: Checkpoints
   readonly delayLevelsMs: readonly number[]
-  readonly tables: StoreTables
+  readonly tables: Tables
   readonly whole: WholeLog
   log(): LogReader
   appliedPosition(): number
@@ -61,6 +61,8 @@ export interface Job {
    * messages.
    */
   readonly isPartial: boolean
+  /** Whether the pass begins at a pending trim, so that the block's first units may precede it. */
+  readonly beginsAtTrim: boolean
 }
 
 export class QueueRepair {
@@ -74,6 +76,7 @@ export class QueueRepair {
   async jobs(blocks: Iterable<readonly [ConsumeQueue, readonly number[]]>): Promise<Job[]> {
     const { files, whole } = this.#host
     const { geometry } = files.checks
+    const trimPosition = await this.#pendingTrim()
     const jobs: Job[] = []
     for (const [queue, firsts] of blocks) {
       for (const first of firsts) {
@@ -96,15 +99,44 @@ export class QueueRepair {
           units,
           bytes: Buffer.alloc(units * UNIT_BYTES),
           found: new Uint8Array(units),
-          fromPosition: Math.max(fromPosition, whole.indexedPosition),
+          fromPosition: Math.max(fromPosition, whole.indexedPosition, trimPosition),
           endPosition: await this.#positionAfter(queue, end),
           missing: units - Math.max(0, queue.minOffset - first),
           refuted: false,
-          isPartial
+          isPartial,
+          beginsAtTrim: trimPosition > 0 && fromPosition <= trimPosition
         })
       }
     }
     return withKnownEnds(jobs)
+  }
+
+  /**
+   * Resolves to the position of a trim that is committed, but not done here; else to 0. A rebuild
+   * must not need the entries before it: peers cannot repair those, and the trim awaits the rebuild.
+   */
+  async #pendingTrim(): Promise<number> {
+    const { tables, log, checkpoints } = this.#host
+    const { position } = tables.trim
+    if (position <= log().startPosition || !this.#hasNoGapsFrom(position)) return 0
+    // Below the new min offsets, pulls find last messages of keys in the state database only.
+    if (tables.compacted.unwritten > 0) await checkpoints.sync()
+    return position
+  }
+
+  /** Returns whether a message that the log lacks from this position on must precede it. */
+  #hasNoGapsFrom(position: number): boolean {
+    const { tables, appliedPosition } = this.#host
+    return !tables.tiered.isOn && (writtenOffBefore(tables, appliedPosition())?.to ?? 0) <= position
+  }
+
+  /** Moves the min offset past the block's units that precede the trim, as the trim would. */
+  #skipTrimmed({ queue, first, units, found, fromPosition }: Job): void {
+    const trimmed = found.includes(1) ? found.indexOf(1) : units
+    if (trimmed === 0 || first + trimmed <= queue.minOffset) return
+    if (!this.#hasNoGapsFrom(fromPosition)) return
+    queue.minOffset = first + trimmed
+    this.#host.markDirty(queue)
   }
 
   /**
@@ -249,6 +281,7 @@ export class QueueRepair {
   async #write(job: Job): Promise<void> {
     const { queue, first, units } = job
     const { files, logger } = this.#host
+    if (job.beginsAtTrim && !queue.removed) this.#skipTrimmed(job)
     if (queue.removed || first + units <= queue.minOffset) {
       this.#host.done(queue, first, false)
       return
