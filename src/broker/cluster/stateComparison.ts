@@ -1,6 +1,5 @@
 import { ownVersion } from '../../platform/index.ts'
 import { RaftStatusBody, RequestCode, requestOf, responseHeader } from '../../protocol/index.ts'
-import { Capability } from '../../raft/index.ts'
 import { CLUSTER, HASH_ROUND, type StateHash, type Store, verdictOf } from '../../store/index.ts'
 import type { CoreContext } from '../core/context.ts'
 import type { Feature } from '../core/feature.ts'
@@ -83,10 +82,8 @@ async function queryMembers({ store, members }: Broker): Promise<Map<string, Has
   }
   const code = RequestCode.RAFT_STATUS
   await Promise.allSettled(
-    peers.map(async ({ id, connected, brokerAddress, capabilities }) => {
+    peers.map(async ({ id, connected, brokerAddress }) => {
       if (!connected || brokerAddress === null) return
-      // 0.4.0 has no hash, and would audit the request as denied.
-      if (((capabilities ?? 0) & Capability.level4) === 0) return
       const response = await members.invoke(brokerAddress, requestOf(code), QUERY_TIMEOUT_MS)
       // The supervisor of a stopped member relays requests to another one.
       if (RaftStatusBody.decode(response.body).selfId !== id) return
