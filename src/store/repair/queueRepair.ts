@@ -113,7 +113,7 @@ export class QueueRepair {
 
   /**
    * Resolves to the position of a trim that is committed, but not done here; else to 0. A rebuild
-   * must not need the entries before it: peers cannot repair those, and the trim awaits the rebuild.
+   * must not need the entries before it: peers cannot repair those, and the trim waits for it.
    */
   async #pendingTrim(): Promise<number> {
     const { tables, log, checkpoints } = this.#host
