@@ -1,6 +1,5 @@
 /** Converts the responses of servers to results. */
-import type { OffsetWrapper } from '../../protocol/index.ts'
-import { diffOf } from '../../protocol/index.ts'
+import { diffOf, type OffsetWrapper } from '../../protocol/index.ts'
 import { format, textOf } from './format.ts'
 
 /** Key of the response behind a result, for text that repeats it verbatim. JSON omits symbols. */

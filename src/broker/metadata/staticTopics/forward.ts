@@ -29,7 +29,7 @@ export type SegmentFields = Partial<
  */
 const FORWARDED_REMARK = 'passed on for generation '
 
-/** What forwarding needs of the broker. */
+/** The broker's services that forwarding uses. */
 export type ForwardContext = Pick<MetadataContext, 'config' | 'gate' | 'otherGroups'>
 
 interface ForwardOptions extends Omit<InvokeOptions, 'signs'> {
