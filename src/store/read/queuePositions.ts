@@ -101,8 +101,12 @@ export abstract class QueuePositions {
    */
   isOfOtherBranch(topic: string, queueId: number, offset: number, isLeader: boolean): boolean {
     const floor = this.#tables.epochs.epochBaseOffset(topic, queueId)
-    if (isLeader && floor > 0 && offset > Math.max(floor, this.maxOffset(topic, queueId)))
-      return isEpochOffset(offset, true)
+    const isDue = this.#tables.epochs.due !== null
+    if (isLeader && (floor > 0 || isDue)) {
+      // Until a due epoch is applied, its gap begins at the queue's end.
+      const beyond = offset - Math.max(floor, this.maxOffset(topic, queueId))
+      if (beyond > (isDue ? FOREIGN_DISTANCE : 0)) return isEpochOffset(offset, true)
+    }
     if (!this.isUnassigned(topic, queueId, offset)) return false
     const earlier = offset - FOREIGN_DISTANCE
     return (

@@ -21,6 +21,8 @@ const LOST = named('lost', 3)
 const NEW = named('new', 6)
 /** The offset of a reader that had read everything before the fork. */
 const AHEAD = OLD.length + LOST.length
+/** Creates the state of a leader that is ready, and waits for its disk or its witness. */
+const EPOCH_IS_DUE = new ValueMap('epochs', TEXT_VALUES).put('due', '{"offsets":"leap"}')
 
 /** Resolves to what a lite pull consumer reads after a seek. */
 async function seekAndRead(queue: JavaQueue, from: number): Promise<string[]> {
@@ -183,9 +185,7 @@ t.test('a member that has not applied all of a fork yet', async t => {
 
 t.test('a seek accepts a checkpoint from any branch of the log', async t => {
   const { site, copy } = await withTail(t)
-  const { store } = site.broker
-  // The state of a leader that is ready, and waits for its witness.
-  await store.execute(new ValueMap('epochs', TEXT_VALUES).put('due', '{"offsets":"leap"}'))
+  await site.broker.store.execute(EPOCH_IS_DUE)
   t.strictSame(await seekAndRead(site.queue(), AHEAD + 5), [], 'before the epoch is committed')
   await site.restore(copy)
   await site.send('T', NEW)
@@ -193,6 +193,54 @@ t.test('a seek accepts a checkpoint from any branch of the log', async t => {
   const queue = site.queue()
   t.strictSame(await seekAndRead(queue, ofLaterEpoch), [...OLD, ...NEW], 'from another branch')
   t.equal(await queue.max(), site.broker.store.queues.maxOffset('T', 0), 'seekToEnd gets the end')
+})
+
+t.test('a reader from another branch skips nothing before the epoch is committed', async t => {
+  const { site } = await withTail(t)
+  for (const fork of ['first', 'second']) {
+    const { store } = site.broker
+    const [queue, behind] = [site.queue(), site.queue('Behind')]
+    const end = store.queues.maxOffset('T', 0)
+    const [stored, ofOtherBranch] = [end - 2, end + 50_000_000]
+    await behind.commit(stored)
+    await store.execute(EPOCH_IS_DUE)
+    t.equal((await queue.pull(end + 5)).next, end, `${fork} fork: a lost tail repeats nothing`)
+    const { messages } = await queue.pull((await queue.pull(ofOtherBranch)).next)
+    t.equal(String(messages[0]?.body), OLD[0], 'without a stored offset')
+    t.equal((await behind.pull(ofOtherBranch)).next, stored, 'with one')
+    await behind.commit(ofOtherBranch)
+    t.equal(store.tables.consumerOffset('Behind', 'T', 0), stored, 'which its commit keeps')
+    await site.restart()
+    await site.send('T', NEW)
+  }
+})
+
+t.test('a member that does not lead yet leaves such a reader to the leader', async t => {
+  const site = await Forking.start(t, { offsetCheckInSlave: 'true' })
+  await site.topic('T')
+  await site.send('T', OLD)
+  await site.queue().commit(2)
+  await site.broker.store.execute(EPOCH_IS_DUE)
+  const following = t.intercept(site.broker.term, 'isActive', { value: false })
+  const response = site.queue().pull(50_000_000, 32, PullSysFlag.suspend, 15_000)
+  await until(() => site.broker.holds.size === 1)
+  following.restore()
+  site.broker.holds.wakeAll()
+  t.equal((await response).next, 2)
+})
+
+t.test('a group without an offset gets the messages that are committed with the epoch', async t => {
+  const { site } = await withTail(t)
+  const { store, term } = site.broker
+  await store.execute(EPOCH_IS_DUE)
+  const epoch = { firstOffset: 5_000_000, timeMs: Date.now() }
+  t.capture(term, 'barrier', async () => {
+    await store.execute({ type: 'beginEpoch', ...epoch })
+    await site.send('T', NEW)
+  })
+  const fields = { setZeroIfNotFound: false, followsFork: true }
+  const { extFields } = await site.queue().call(RequestCode.QUERY_CONSUMER_OFFSET, fields)
+  t.equal(Number(extFields!['offset']), epoch.firstOffset)
 })
 
 t.test('a counting reader from another branch reads the queue again', async t => {

@@ -449,7 +449,7 @@ export class PullPath {
       this.#evaluate(pull, first)
       return
     }
-    const behind = this.#isBehind(result.status, code)
+    const behind = this.#isBehind(pull, result.status, code)
     const isAtEnd = code === ResponseCode.PULL_NOT_FOUND || behind
     const mayHold = !this.lag.lags || this.lag.hasReturned(pull)
     if (first && isAtEnd && mayHold && (pull.sysFlag & PullSysFlag.suspend) !== 0) {
@@ -505,14 +505,15 @@ export class PullPath {
 
   /**
    * Returns whether this follower lags, and so must not reset the client's offset: it does not have
-   * the end of the queue yet.
+   * the end of the queue yet. Only the leader can move a reader after a fork (R-F3).
    */
-  #isBehind(status: PullStatus, code: number): boolean {
+  #isBehind({ topic, queueId, offset }: Pull, status: PullStatus, code: number): boolean {
     return (
       code === ResponseCode.PULL_OFFSET_MOVED &&
       status !== PullStatus.OFFSET_TOO_SMALL &&
       !this.#broker.term.isActive &&
-      !this.#broker.config.values.offsetCheckInSlave
+      (!this.#broker.config.values.offsetCheckInSlave ||
+        this.#broker.store.queues.restartOffset(topic, queueId, offset) !== null)
     )
   }
 }

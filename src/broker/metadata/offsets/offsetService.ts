@@ -136,13 +136,16 @@ export class OffsetService {
    * earlier and lacked messages of this log (R-F3).
    */
   fallback({ group, topic, queueId, offset }: ConsumerOffset): number | null {
-    const { queues } = this.#store
+    const { queues, tables } = this.#store
     if (!queues.isOfOtherBranch(topic, queueId, offset, this.#broker.term.isActive)) return null
     const stored = this.known(group, topic, queueId)
     const isReader = group === GATEWAY_GROUP || !isToolGroup(group)
     const from = stored < 0 && isReader ? queues.minOffset(topic, queueId) : stored
+    if (from < 0) return null
+    const end = queues.maxOffset(topic, queueId)
+    if (tables.epochs.due !== null && offset > end) return Math.min(from, end)
     const next = queues.resolve(topic, queueId, offset)
-    return from >= 0 && queues.count(topic, queueId, from, next) > 0 ? from : null
+    return queues.count(topic, queueId, from, next) > 0 ? from : null
   }
 
   /**

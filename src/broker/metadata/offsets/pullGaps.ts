@@ -17,7 +17,7 @@ export class PullNumbering {
   isAliased: boolean = false
   /** `QueueGaps.passedEnd` of the client's offset. */
   passedGapEnd = 0
-  /** First offset of the epoch in which its offset was checked; -1 before. */
+  /** First offset of the epoch in which the leader has checked its offset; -1 before. */
   checkedEpoch = -1
 }
 

@@ -103,10 +103,12 @@ export class PullOffsets {
 }
 
 /** Reports an offset that this log never assigned, and moves its reader back (R-F3). */
-function fromLostTail(pull: QueuePull, { offsets, store, consumers }: Needs): Redirect | null {
+function fromLostTail(pull: QueuePull, broker: Needs): Redirect | null {
+  const { offsets, store, consumers, term } = broker
   const epoch = store.tables.epochs.current?.firstOffset ?? 0
   if (pull.numbering.checkedEpoch === epoch || pull.group === TOOLS_GROUP) return null
-  pull.numbering.checkedEpoch = epoch
+  // A follower cannot recognize every branch, and may become leader while it holds the pull.
+  if (term.isActive) pull.numbering.checkedEpoch = epoch
   const stored = offsets.fallback(pull)
   if (stored === null) {
     offsets.moved.check(pull, pull.connection.remoteAddress)

@@ -14,6 +14,7 @@ import type { Handlers } from '../../core/handler.ts'
 import type { MetadataContext } from '../context.ts'
 import { countSkipped, isHeadInMemory, precedesTopic, unfinishedOffset } from '../groups/index.ts'
 import { retainedForkOffset } from './forks.ts'
+import { awaitEpoch } from './queueOffsets.ts'
 
 /**
  * QUERY_CONSUMER_OFFSET (14). Sends no response without a leader: 4.9 Java clients interpret every
@@ -44,8 +45,11 @@ export const queryConsumerOffset: Handlers<MetadataContext> = {
           (await isHeadInMemory(store, { topic, queueId })))
       const from = broker.consumers.find(group)?.consumeFromWhere
       const startsAtEnd = !reportsNotFound && from === 'CONSUME_FROM_LAST_OFFSET'
-      if (offset < 0 && (startsAtEnd || request.header.followsFork))
+      if (offset < 0 && (startsAtEnd || request.header.followsFork)) {
+        // The client's query of the end would wait for the epoch, and so pass its first messages.
+        await awaitEpoch(broker)
         afterFork = retainedForkOffset(store, { topic, queueId })
+      }
     } catch (error) {
       if (error instanceof NotLeaderError) throw error
       // Too many queries are pending (a large cluster is restarting), or the queue's units are

@@ -31,7 +31,7 @@ export const getMaxOffset: Handlers<MetadataContext> = {
 }
 
 /** Resolves when the epoch that this leader has proposed is applied: it changes the aliases. */
-async function awaitEpoch({ store, term }: MetadataContext): Promise<void> {
+export async function awaitEpoch({ store, term }: MetadataContext): Promise<void> {
   if (store.tables.epochs.due === null || !term.isActive) return
   await term.barrier(CLUSTER).catch(() => {})
 }
