@@ -152,7 +152,17 @@ export class Tails {
     return new Promise(resolve => {
       waiting.byTag.set(tag, (waiting.byTag.get(tag) ?? new Map()).set(reader, resolve))
       if (known === undefined) void this.#follow(waiting)
+      else if (known.tail.isDistant(offset)) void this.#validate(reader, known.tail)
     })
+  }
+
+  /** Moves a reader back that was busy when a fork moved the tail back (R-F3). */
+  async #validate(reader: Reader, tail: Tail<ReceivedMessage>): Promise<void> {
+    const { offset } = reader
+    const resolved = await tail.resolveOffset(offset)
+    if (resolved === offset) return
+    reader.offset = resolved
+    this.leave(reader)
   }
 
   /** Ends the reader's wait with these messages, if it waits. */
@@ -172,6 +182,7 @@ export class Tails {
         if (result !== null) this.#arrived(waiting, result.messages, result.nextOffset)
       })
     this.#byQueue.delete(queueKey(tail.queue))
+    tail.close()
   }
 
   #arrived({ tail, byTag }: Waiting, messages: readonly ReceivedMessage[], next: number): void {

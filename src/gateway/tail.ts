@@ -26,6 +26,8 @@ const READ_AHEAD = 32
 /** Maximum number of concurrent pulls for single messages. */
 const FETCHES_MAX = 8
 const RETRY_MS = 100
+/** An offset of another branch of the log is further than this from those of this one (R-F3). */
+const BRANCH_DISTANCE = 1_000_000
 /** Tolerated clock skew between gateways and brokers, ms. */
 export const CLOCK_SLACK_MS = 10_000
 
@@ -119,6 +121,22 @@ export class Tail<Message extends { readonly queueOffset: number }> {
         throw new Error(`the queue seems to end at ${offset}, before ${this.position}`)
       return result
     })
+  }
+
+  /** Returns whether a fork may separate the offset from `position`. */
+  isDistant(offset: number): boolean {
+    return Math.abs(this.position - offset) >= BRANCH_DISTANCE
+  }
+
+  /**
+   * Resolves to the offset, or to the lower one to which the broker moves its reader (R-F3). For a
+   * distant offset, it retries until a broker responds or the tail is closed.
+   */
+  async resolveOffset(offset: number): Promise<number> {
+    // The queue's end is no limit: after a fork, readers wait beyond it for the next message.
+    const read = () => this.readOld(offset, undefined, 1)
+    const result = await (this.isDistant(offset) ? this.#retry(read) : read())
+    return Math.min(offset, result?.nextOffset ?? offset)
   }
 
   /** Resolves to one old message; null if it was deleted. Callers share their pulls. */

@@ -163,6 +163,28 @@ t.test('temporary queues wait with one pull, and miss nothing', async t => {
   await Promise.all(first)
 })
 
+t.test('a reader from another branch goes back, also beside others and in an outage', async t => {
+  const cluster = await startCluster(t, 1)
+  await cluster.settled()
+  await cluster.topic('News', 1)
+  const { brokerName } = cluster.leader().config.values
+  const queue = { topic: 'News', brokerName, queueId: 0 }
+  await (await producerOf(t, cluster)).send({ topic: 'News', body: 'missed' }, { queue })
+  const tails = new Tails(backendOf(t, cluster))
+  const waiting = { queue, offset: 1, tag: '', subscription: tagSubscription('News', '*', 0) }
+  const returning = { ...waiting, offset: 50_000_000 }
+  const { readOld } = Tail.prototype
+  let failures = 2
+  t.capture(Tail.prototype, 'readOld', async function (this: typeof Tail.prototype, ...read: [number]) {
+    return failures-- > 0 ? null : await readOld.apply(this, read)
+  })
+  void tails.read(waiting)
+  void tails.read(returning)
+  await until(() => returning.offset === 0)
+  t.equal(String((await tails.read(returning))[0]?.body), 'missed')
+  tails.leave(waiting)
+})
+
 t.test('readers of single old messages share their pulls', async t => {
   const cluster = await startCluster(t, 1)
   await cluster.settled()

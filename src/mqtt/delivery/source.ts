@@ -14,8 +14,6 @@ const STALL_WAIT_MAX_MS = 2_000
  * wait meanwhile.
  */
 const CATCH_UP_MAX_MS = 6_000
-/** An offset of another branch of the log is further than this from those of this one (R-F3). */
-const BRANCH_DISTANCE = 1_000_000
 
 /** Parts that the queues of one broker group share, because they are in one log. */
 export interface GroupLog<Reader> {
@@ -169,14 +167,12 @@ export class Source<Reader> extends Tail<PulledMessage> {
    */
   async validateOffset(offset: number): Promise<number> {
     if (this.isValid(offset)) return offset
-    // The queue's end is no limit: after a fork, readers wait beyond it for the next message.
-    const result = await this.readOld(offset, undefined, 1)
-    return result !== null && result.nextOffset < offset ? 0 : offset
+    return (await this.resolveOffset(offset)) < offset ? 0 : offset
   }
 
   /** Whether a stored offset needs no `validateOffset`. */
   isValid(offset: number): boolean {
-    return offset <= this.position && this.position - offset < BRANCH_DISTANCE
+    return offset <= this.position && !this.isDistant(offset)
   }
 
   /** Lets the reader continue at `offset`, at once or when it calls `resume`. */
