@@ -23,7 +23,7 @@ export {
 } from './model.ts'
 export { needsOf } from './needs.ts'
 export { OperatorsGate } from './operatorsGate.ts'
-export { mayUseMessage, mayUseOwned } from './ownership.ts'
+export { mayUseMessage, mayUseOwned, ownsMessage } from './ownership.ts'
 export { PasswordGuesses } from './passwordGuesses.ts'
 export { allowsBackups, compilePolicies, type Policies } from './policies.ts'
 export type { SecretVerifier } from './proof.ts'

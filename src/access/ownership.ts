@@ -35,6 +35,10 @@ export function mayUseMessage(
   topic: string,
   properties: ReadonlyMap<string, string>
 ): boolean {
-  const account = properties.get(SENT_FOR) === sender.user ? sender.user : properties.get(SENT_BY)
-  return mayUseOwned(gate, sender, use, topic, account)
+  return ownsMessage(sender, properties) || mayUseOwned(gate, sender, use, topic, undefined)
+}
+
+/** Returns whether a stored message was sent by the sender's account, or on its behalf. */
+export function ownsMessage({ user }: Sender, properties: ReadonlyMap<string, string>): boolean {
+  return user !== '' && (properties.get(SENT_FOR) === user || properties.get(SENT_BY) === user)
 }

@@ -5,6 +5,7 @@ import { storedMessages } from '../../../src/broker/core/drain.ts'
 import type { Broker } from '../../../src/broker/index.ts'
 import { Admin, connect } from '../../../src/client/index.ts'
 import {
+  encodeBatch,
   ON_BEHALF_OF,
   PullSysFlag,
   propertiesText,
@@ -23,6 +24,7 @@ const SECURED = {
   enableLmq: 'true',
   enableMultiDispatch: 'true'
 }
+const BODY = Buffer.from('body')
 const DRAIN = 'drainBrokerGroup --routeWait 0 --timeout 40 -b a'
 
 /** Creates a user of topic `T` and group `G`. With `isBound`, only the client's address may use it. */
@@ -36,8 +38,11 @@ async function createUser(c: SimulatedGroups, name: string, isBound: boolean) {
   return {
     admin,
     client: () => connect(c.cluster.nameServerAddresses, options),
-    send: ({ address }: Broker, fields: Record<string, string | boolean> = {}) =>
-      admin.invoke(address, RequestCode.SEND_MESSAGE_V2, { ...head, ...fields }, Buffer.from(name))
+    send: (
+      { address }: Broker,
+      fields: Record<string, string | boolean> = {},
+      body: Buffer = Buffer.from(name)
+    ) => admin.invoke(address, RequestCode.SEND_MESSAGE_V2, { ...head, ...fields }, body)
   }
 }
 
@@ -100,7 +105,17 @@ t.test(
       /no permission/,
       'it gains no right of other addresses'
     )
+    const batch = encodeBatch(
+      ['', i].map(text => ({ flag: 0, body: BODY, properties: Buffer.from(text) }))
+    )
+    await t.rejects(send(a, { lo: true, m: true }, batch), /no permission/, 'nor inside a batch')
     t.strictSame(await ownersAt(b), ['shop'])
+    await c.run(
+      `updateAcl -c C -s User:shop -r Topic:%LMQ%x -a Pub -d Allow -i ${c.client.machine.ip}`
+    )
+    await send(a, { lo: true, i })
+    await send(a, { lo: true, m: true }, batch)
+    t.equal(b.store.queues.maxOffset('%LMQ%x', 0), 2, 'it keeps those of its own address')
   })
 )
 
@@ -121,6 +136,10 @@ t.test(
         recallHandle: recallHandle!
       })
     await t.rejects(recall(bank), /of another account/)
+    const tool = await createUser(c, 'tool', true)
+    const [brokerIp] = a.address.split(':')
+    await c.run(`updateAcl -c C -s User:tool -r Topic:T* -a Update -d Allow -i ${brokerIp}`)
+    await t.rejects(recall(tool), /of another account/, "it gains no right of the broker's address")
     await recall(shop)
     t.equal(b.store.tables.timers.count, 0)
   })

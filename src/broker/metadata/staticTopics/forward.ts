@@ -3,7 +3,6 @@ import {
   type CodeOf,
   CommandFlag,
   type FieldsOf,
-  MessageProperty,
   ON_BEHALF_OF,
   type RemotingCommand,
   RequestCode,
@@ -42,7 +41,8 @@ interface ForwardOptions extends Omit<InvokeOptions, 'signs'> {
 /**
  * Forwards a request that has passed the gate to another group; see `OtherGroups.invoke`. That
  * group checks it again, but sees this broker's address. If the client's signature would not do
- * there, this broker signs on its behalf, as a proxy does.
+ * there, this broker signs on its behalf, as a proxy does. The caller must therefore check the
+ * permissions that the gate leaves to handlers.
  */
 export function forwardToGroup(
   brokerName: string,
@@ -54,19 +54,10 @@ export function forwardToGroup(
     account !== '' &&
     gate.authenticates(command) &&
     config.settings.innerCredentials !== null &&
-    (gate.dependsOnHost(gate.signerOf(command)) ? !mayDispatch(command) : isRewritten)
+    (isRewritten || gate.dependsOnHost(gate.signerOf(command)))
   if (!signs) return otherGroups.invoke(brokerName, command, options)
   const extFields = { ...command.extFields, [ON_BEHALF_OF]: account }
   return otherGroups.invoke(brokerName, { ...command, extFields }, { ...options, signs })
-}
-
-/**
- * Returns whether a send or its batch may name light message queues. Only the storing group checks
- * those, and it would grant a named user what any address may do.
- */
-function mayDispatch({ extFields, body }: RemotingCommand): boolean {
-  const parts = [...Object.values(extFields ?? {}), body]
-  return parts.some(part => part?.includes(MessageProperty.INNER_MULTI_DISPATCH))
 }
 
 /**

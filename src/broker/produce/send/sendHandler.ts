@@ -30,7 +30,13 @@ import {
 } from '../../metadata/staticTopics/index.ts'
 import type { ProduceContext } from '../context.ts'
 import { FailedMessages } from '../failed/index.ts'
-import { FENCED, isForwardable, noTopic, type SendRejection } from '../validation/index.ts'
+import {
+  FENCED,
+  forwardRejection,
+  isForwardable,
+  noTopic,
+  type SendRejection
+} from '../validation/index.ts'
 import type { Append, SendTarget } from './batch.ts'
 import { putBatch } from './batch.ts'
 import type { SendPath } from './sendPath.ts'
@@ -225,6 +231,8 @@ class GeneralSend {
 
   /** Puts the message where its logical queue is. */
   #putStatic(topic: StaticTopic): HandlerResult {
+    const rejection = this.#forwardRejection()
+    if (rejection !== null) return this.#rejected(rejection)
     const header = this.#header
     const { account } = this.#caller
     const sendTarget = targetOfSend(topic, header.queueId, this.#request, account, this.#broker)
@@ -251,12 +259,21 @@ class GeneralSend {
       request.code === RequestCode.SEND_JOB
     )
       return this.#rejected(FENCED)
+    const rejection = this.#forwardRejection()
+    if (rejection !== null) return this.#rejected(rejection)
     return await forwardToOwner(
       request,
       { bname: successor!.brokerName, gen: successor!.atMs },
       this.#broker,
       { account: this.#caller.account }
     )
+  }
+
+  #forwardRejection(): SendRejection | null {
+    const { properties } = this.#path.validator
+    const sender = clientOf(this.#request, this.#caller)
+    const body = this.#request.body ?? EMPTY
+    return forwardRejection(properties, this.#header, body, sender, this.#broker.gate)
   }
 
   #putLocally(topic: TopicSettings): HandlerResult {

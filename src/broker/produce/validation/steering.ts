@@ -5,15 +5,18 @@ import {
   topicNeed
 } from '../../../access/index.ts'
 import {
+  BatchReader,
   decodeProperties,
   isGroupTopic,
   isLightQueue,
   MessageProperty,
+  ProtocolError,
   PUB,
+  type SendHeader,
   SUB
 } from '../../../protocol/index.ts'
 import type { PropertyScan } from './propertyScan.ts'
-import type { SendRejection } from './rejection.ts'
+import { ILLEGAL, type SendRejection } from './rejection.ts'
 
 /**
  * Returns why the sender may not use the destinations in the scanned properties, or null if it may.
@@ -32,6 +35,35 @@ export function destinationRejection(
 ): SendRejection | null {
   const denial = gate.isOn ? gate.checkPermissions(sender, needsOf(scan, topic)) : null
   return denial === null ? null : { code: denial.code, remark: denial.remark ?? '' }
+}
+
+/**
+ * Like `destinationRejection`, for a send or batch that another group may store. Overwrites `scan`.
+ * That group sees neither the client's address nor, always, its signature.
+ */
+export function forwardRejection(
+  scan: PropertyScan,
+  { topic, properties, batch }: SendHeader,
+  body: Buffer,
+  sender: Sender,
+  gate: AccessGate
+): SendRejection | null {
+  if (!gate.isOn) return null
+  const check = (source: Buffer, start: number, end: number): SendRejection | null => {
+    if (!scan.scan(source, start, end - start)) return ILLEGAL
+    const isRouted = scan.dispatch !== '' || isGroupTopic(topic)
+    return isRouted ? destinationRejection(scan, topic, sender, gate) : null
+  }
+  let rejection = check(properties, 0, properties.length)
+  if (!batch) return rejection
+  try {
+    for (const reader = new BatchReader(body); rejection === null && reader.next(); )
+      rejection = check(body, reader.propertiesStart, reader.propertiesEnd)
+  } catch (error) {
+    if (!(error instanceof ProtocolError)) throw error
+    return { code: ILLEGAL.code, remark: error.message }
+  }
+  return rejection
 }
 
 function needsOf(scan: PropertyScan, topic: string): AccessRequirement[] {

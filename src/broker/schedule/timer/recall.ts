@@ -1,4 +1,4 @@
-import { mayUseMessage, type Sender } from '../../../access/index.ts'
+import { mayUseMessage, mayUseOwned, ownsMessage, type Sender } from '../../../access/index.ts'
 import {
   type GroupState,
   MessageProperty,
@@ -27,6 +27,8 @@ const INVALID_TIMESTAMP = 'recall failed, timestamp invalid'
 const MOVED = 'recall failed, the message is not in this broker group: cancel it by its id'
 /** Marks a recall from another group, as its remark: the client has signed its fields. */
 const PASSED_ON = 'passed on'
+/** The same, for a client that may recall only its own messages from its address. */
+const PASSED_ON_OWN = `${PASSED_ON} for the owner`
 
 /** Has the key '' once a drain has moved timers to other groups, even if it was cancelled. */
 const MOVED_TIMERS = new ValueMap('movedTimers', FLAG_VALUES)
@@ -78,7 +80,15 @@ async function recall(
   // The client of a proxy must be allowed too.
   const senders = account === '' ? [sender] : [sender, { ...sender, user: account }]
   const mayRecall = (properties: ReadonlyMap<string, string>): boolean =>
-    senders.every(each => mayUseMessage(broker.gate, each, 'change', handle.topic, properties))
+    senders.every(each => mayUseMessage(broker.gate, each, 'change', handle.topic, properties)) &&
+    (request.remark !== PASSED_ON_OWN || ownsMessage(senders.at(-1)!, properties))
+  const forward = (): Promise<RemotingCommand | null> => {
+    const mayRecallAll = senders.every(each =>
+      mayUseOwned(broker.gate, each, 'change', handle.topic, undefined)
+    )
+    const remark = mayRecallAll ? PASSED_ON : PASSED_ON_OWN
+    return recallElsewhere({ ...request, remark }, account, broker)
+  }
   let isLeaderConfirmed = false
   for (;;) {
     const { moves } = timers
@@ -99,16 +109,16 @@ async function recall(
     if (waiting.length === 0 && !isOwn) {
       // Clients send the handle of a group that is gone to any other.
       const passes =
-        request.remark !== PASSED_ON && isGone(recordedGroups(broker).get(handle.brokerName)?.state)
-      return (passes ? await recallElsewhere(request, account, broker) : null) ?? illegal(MOVED)
+        !request.remark?.startsWith(PASSED_ON) &&
+        isGone(recordedGroups(broker).get(handle.brokerName)?.state)
+      return (passes ? await forward() : null) ?? illegal(MOVED)
     }
     // A message that is not found may have been delivered and trimmed.
     const recalled =
       waiting.length === 0
         ? !mayHaveBeenDue(broker.store.storeClock, handle.dueMs)
         : await timers.recall(waiting, moves, !isOwn && hasMoved())
-    const elsewhere =
-      recalled && isOwn && hasMoved() && (await recallElsewhere(request, account, broker))
+    const elsewhere = recalled && isOwn && hasMoved() && (await forward())
     if (elsewhere) return elsewhere
     if (recalled === false) return illegal(INVALID_TIMESTAMP)
     if (recalled) return responseTo(RequestCode.RECALL_MESSAGE, { msgId: handle.uniqueKey })
@@ -124,11 +134,10 @@ async function recallElsewhere(
   account: string,
   broker: ScheduleContext
 ): Promise<RemotingCommand | null> {
-  const passed = { ...request, remark: PASSED_ON }
   let recalled: RemotingCommand | null = null
   for (const [name, { state }] of recordedGroups(broker)) {
     if (name === broker.config.settings.brokerName || isGone(state)) continue
-    const reply = await forwardToGroup(name, passed, broker, { account, repeatable: true })
+    const reply = await forwardToGroup(name, request, broker, { account, repeatable: true })
     if (reply === null || reply.code === ResponseCode.TOPIC_NOT_EXIST || reply.remark === MOVED)
       continue
     if (reply.code !== ResponseCode.SUCCESS) return response(reply.code, reply.remark)
