@@ -224,6 +224,8 @@ function openStoreFor(
   options: BrokerOptions
 ): Promise<WritableStore> {
   const { settings, values } = config
+  const { brokerClusterName, brokerName, messageDelayLevel } = values
+  const untilRestart = { brokerClusterName, brokerName, messageDelayLevel }
   return openStore({
     platform,
     logger,
@@ -235,12 +237,7 @@ function openStoreFor(
       peers: settings.peers,
       ...raftPart(settings, follows),
       segmentBytes: settings.segmentBytes,
-      settings: {
-        brokerClusterName: values.brokerClusterName,
-        brokerName: values.brokerName,
-        messageDelayLevel: values.messageDelayLevel,
-        siteWitness: values.siteWitness
-      },
+      settings: () => ({ ...untilRestart, siteWitness: values.siteWitness }),
       ...(values.raftSecret === ''
         ? {}
         : {

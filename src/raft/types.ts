@@ -148,10 +148,10 @@ export interface RaftOptions {
   /** `mappedFileSizeCommitLog`, bytes. */
   segmentBytes: number
   /**
-   * Other settings that should be the same at all members, by name. Differences are logged when two
-   * members connect.
+   * Returns other settings that should be the same at all members, by name. Differences are logged
+   * when two members connect.
    */
-  settings?: Readonly<Record<string, string>>
+  settings?: () => Readonly<Record<string, string>>
   /**
    * `raftSecret`: members prove to each other that they know it. Without it anybody may connect.
    */

@@ -31,9 +31,10 @@ t.test('a member with segments of another size is rejected, the others go on', a
 })
 
 t.test('settings that each leader needs alike are compared when members meet', async t => {
-  const cluster = await Cluster.of(t, 3, { settings: { brokerName: 'b', messageDelayLevel: '1s' } })
+  const common = { brokerName: 'b', messageDelayLevel: '1s', siteWitness: '' }
+  const cluster = await Cluster.of(t, 3, { settings: () => ({ ...common }) })
   const [odd, ...others] = cluster.nodes as [TestNode, TestNode, TestNode]
-  const settings = { brokerName: 'b', messageDelayLevel: '5s' }
+  const settings = () => ({ ...common, messageDelayLevel: '5s' })
   await Promise.all([odd.start({ settings }), ...others.map(node => node.start())])
   await cluster.leader()
   for (const node of others) {
@@ -41,6 +42,13 @@ t.test('settings that each leader needs alike are compared when members meet', a
     await until(() => node.logged(sentence), sentence)
     t.equal(linesOf(node, /messageDelayLevel/), 1)
     t.equal(linesOf(node, /brokerName/), 0)
+  }
+  await odd.kill()
+  common.siteWitness = 'witness:9876'
+  await odd.start({ settings: () => ({ ...common, messageDelayLevel: '9s' }) })
+  for (const node of cluster.nodes) {
+    await until(() => node.logged('"9s" at n0'), `${node.id} to compare again`)
+    t.equal(linesOf(node, /siteWitness/), 0, 'a change at run time counts')
   }
 })
 

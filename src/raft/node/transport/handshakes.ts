@@ -44,7 +44,6 @@ export class Handshakes {
   readonly #acknowledged = new BoundedMap<string, { index: number; term: number }>(ACKNOWLEDGED_MAX)
   readonly #processId: string
   readonly #startedMs: number
-  readonly #settings: string
   /** Latest logged difference in each peer's settings. */
   readonly #loggedSettings = new Map<string, string>()
 
@@ -63,10 +62,6 @@ export class Handshakes {
     const { clock, random } = options.platform
     this.#processId = random.bytes(PROCESS_ID_BYTES).toString('hex')
     this.#startedMs = clock.monotonicMs()
-    const settings = Object.entries(options.settings ?? {}).map(setting => setting.join('='))
-    const text = settings.join('\n')
-    // Peers reject a Hello with longer strings.
-    this.#settings = text.length > STRING_CHARS_MAX ? '' : text
   }
 
   /** Returns a member's advertised client address, or null before its Hello. */
@@ -127,7 +122,7 @@ export class Handshakes {
       stateBytes: platform.memory.shares.state.limitBytes,
       processId: this.#processId,
       aliveMs: Math.floor(platform.clock.monotonicMs() - this.#startedMs),
-      settings: this.#settings,
+      settings: this.#encodeSettings(),
       acknowledged: Array.from(
         this.#acknowledged,
         ([uid, { index, term }]) => `${uid} ${index} ${term}`
@@ -183,12 +178,19 @@ export class Handshakes {
     return { code: WireRejectCode.setting, remark }
   }
 
+  #encodeSettings(): string {
+    const settings = Object.entries(this.#options.settings?.() ?? {})
+    const text = settings.map(setting => setting.join('=')).join('\n')
+    // Peers reject a Hello with longer strings.
+    return text.length > STRING_CHARS_MAX ? '' : text
+  }
+
   /** Logs settings that differ. A difference is harmless until the leader changes. */
   #compareSettings({ nodeId, settings }: Hello): void {
     if (settings === '' || this.#loggedSettings.get(nodeId) === settings) return
     this.#loggedSettings.set(nodeId, settings)
     const { selfId, logger } = this.#options
-    const own = this.#options.settings ?? {}
+    const own = this.#options.settings?.() ?? {}
     for (const line of settings.split('\n')) {
       const at = line.indexOf('=')
       const name = line.slice(0, at)
