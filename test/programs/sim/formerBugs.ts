@@ -138,5 +138,10 @@ export const FORMER_BUGS: readonly Mutant[] = [
     'broker/admin/drain/topics/routes',
     '!each.hasStaleReports && ',
     ''
+  ]),
+  undone('P24', "a trim and a queue's rebuild wait for each other", 'store/damage', [
+    'store/repair/queueRepair',
+    'await this.#pendingTrim()',
+    '0'
   ])
 ]
