@@ -130,16 +130,23 @@ t.test(
     await c.run(DRAIN)
     await shop.send(a)
     t.strictSame(await ownersAt(b), ['shop'])
-    const recall = ({ admin }: typeof shop) =>
-      admin.invoke(a.address, RequestCode.RECALL_MESSAGE, {
+    const recall = ({ admin }: typeof shop, { address } = a) =>
+      admin.invoke(address, RequestCode.RECALL_MESSAGE, {
         topic: 'T',
         recallHandle: recallHandle!
       })
     await t.rejects(recall(bank), /of another account/)
+    // A third group has no copy of the message, so only the storing group knows its owner.
+    const third = await c.start('c')
+    await c.run(`updateTopic -b ${third.address} -t T -r 1 -w 1`)
     const tool = await createUser(c, 'tool', true)
-    const [brokerIp] = a.address.split(':')
+    const [brokerIp] = third.address.split(':')
     await c.run(`updateAcl -c C -s User:tool -r Topic:T* -a Update -d Allow -i ${brokerIp}`)
-    await t.rejects(recall(tool), /of another account/, "it gains no right of the broker's address")
+    await t.rejects(
+      recall(tool, third),
+      /of another account/,
+      "it gains no right of the broker's address"
+    )
     await recall(shop)
     t.equal(b.store.tables.timers.count, 0)
   })
