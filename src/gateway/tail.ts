@@ -129,14 +129,20 @@ export class Tail<Message extends { readonly queueOffset: number }> {
   }
 
   /**
-   * Resolves to the offset, or to the lower one to which the broker moves its reader (R-F3). For a
-   * distant offset, it retries until a broker responds or the tail is closed.
+   * Resolves to the offset, or to the lower one to which the broker moves its reader (R-F3).
+   * Resolves to 0 if it is far ahead, and no leader confirms it in time: unlike a lagging reader,
+   * its reader never pulls at that offset, and would drop all messages before it.
    */
   async resolveOffset(offset: number): Promise<number> {
-    // The queue's end is no limit: after a fork, readers wait beyond it for the next message.
-    const read = () => this.readOld(offset, undefined, 1)
-    const result = await (this.isDistant(offset) ? this.#retry(read) : read())
-    return Math.min(offset, result?.nextOffset ?? offset)
+    const { clock } = this.#backend.platform
+    const deadlineMs = clock.monotonicMs() + LEADER_WITHIN_MS
+    do {
+      // The queue's end is no limit: after a fork, readers wait beyond it for the next message.
+      const result = await this.readOld(offset, undefined, 1)
+      if (result !== null) return Math.min(offset, result.nextOffset)
+      if (this.isClosed || offset - this.position < BRANCH_DISTANCE) return offset
+    } while (clock.monotonicMs() < deadlineMs)
+    return 0
   }
 
   /** Resolves to one old message; null if it was deleted. Callers share their pulls. */

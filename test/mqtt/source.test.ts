@@ -47,3 +47,15 @@ t.test('a new subscriber waits six seconds for a source that moves', async t => 
   }
   t.equal(await waitsAfter(700), false)
 })
+
+t.test('a stored offset is validated in bounded time while its group is down', async t => {
+  const { clock, source } = await behind()
+  source.position = 5_000_000
+  const reads = t.capture(source, 'readOld', async () => {
+    clock.advance(1_000)
+    return null
+  })
+  for (const offset of [7, 5_000_007]) t.equal(await source.validateOffset(offset), offset)
+  t.equal(reads().length, 2, 'a lagging or nearby reader does not wait')
+  t.equal(await source.validateOffset(50_000_000), 0, 'one that may be of another branch repeats')
+})
