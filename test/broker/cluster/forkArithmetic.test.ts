@@ -220,13 +220,15 @@ t.test('a member that does not lead yet leaves such a reader to the leader', asy
   await site.topic('T')
   await site.send('T', OLD)
   await site.queue().commit(2)
+  await site.broker.store.execute({ type: 'beginEpoch', firstOffset: 5e6, timeMs: Date.now() })
   await site.broker.store.execute(EPOCH_IS_DUE)
   const following = t.intercept(site.broker.term, 'isActive', { value: false })
   const response = site.queue().pull(50_000_000, 32, PullSysFlag.suspend, 15_000)
   await until(() => site.broker.holds.size === 1)
   following.restore()
   site.broker.holds.wakeAll()
-  t.equal((await response).next, 2)
+  const { messages } = await site.queue().pull((await response).next)
+  t.equal(String(messages[0]?.body), OLD[2])
 })
 
 t.test('a group without an offset gets the messages that are committed with the epoch', async t => {

@@ -405,6 +405,9 @@ t.test('lite topics', async t => {
     [...OLD, ...NEW]
   )
   t.ok(bodies.includes('other'))
+  await client.sendLite('a', 'last')
+  await client.subscribe(['a'], { offsetOption: { type: 'OFFSET', value: 2 ** 40 } })
+  t.ok((await client.drain()).includes('last'), 'from a checkpoint of another branch')
 })
 
 t.test('a topic that is deleted and created again after a fork', async t => {

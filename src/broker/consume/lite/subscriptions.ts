@@ -32,6 +32,7 @@ type Needs = Pick<
   | 'producers'
   | 'consumers'
   | 'groups'
+  | 'offsets'
   | 'gate'
   | 'limits'
 >
@@ -202,7 +203,7 @@ export class LiteSubscriptions {
       for (const name of add) if (this.#subscriberCount(group, name) > 0) offsets.push([name, 0])
     if (offsetOption === undefined) return offsets
     for (const name of named) {
-      const offset = await this.#offsetOf(name, offsetOption)
+      const offset = await this.#offsetOf(group, name, offsetOption)
       if (offset !== null) offsets.push([name, offset])
     }
     return offsets
@@ -213,14 +214,17 @@ export class LiteSubscriptions {
    * TAIL_N counts from the group's offset, and TIMESTAMP has no effect.
    */
   async #offsetOf(
+    group: string,
     name: string,
     { type, value }: NonNullable<LiteSubscription['offsetOption']>
   ): Promise<number | null> {
     const { queues, lookups } = this.#broker.store
     const end = queues.maxOffset(name, 0)
     switch (type) {
-      case 'OFFSET':
-        return Math.max(0, value)
+      case 'OFFSET': {
+        const reader = { group, topic: name, queueId: 0, offset: Math.max(0, value) }
+        return this.#broker.offsets.resolve(reader).offset
+      }
       case 'TAIL_N':
         return Math.max(
           queues.minOffset(name, 0),

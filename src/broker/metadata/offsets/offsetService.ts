@@ -70,7 +70,7 @@ export class OffsetService {
     if (this.sendBacks.has(group) && offset > this.commitMax(group, topic, queueId)) return false
     const commit = { group, topic, queueId, offset }
     return (
-      this.#broker.groups.memory.admitsOffset(commit) && term.commitOffset(this.#resolved(commit))
+      this.#broker.groups.memory.admitsOffset(commit) && term.commitOffset(this.resolve(commit))
     )
   }
 
@@ -87,7 +87,7 @@ export class OffsetService {
       return
     }
     const { term } = this.#broker
-    const taken = term.commitOffset(this.#resolved(offset), { ageMs: heldMs, mayGoBack })
+    const taken = term.commitOffset(this.resolve(offset), { ageMs: heldMs, mayGoBack })
     if (!taken) term.throwIfEnded()
   }
 
@@ -98,7 +98,7 @@ export class OffsetService {
   ): Promise<void> {
     const { term } = this.#broker
     if (this.#buffered?.lacksMaster !== true)
-      await term.commitOffsetAndWait(this.#resolved(offset), { ageMs: heldMs, mayGoBack })
+      await term.commitOffsetAndWait(this.resolve(offset), { ageMs: heldMs, mayGoBack })
     else if (this.#buffered.put(offset, mayGoBack)) await this.#buffered.write()
     else
       throw new LimitReachedError('this slave cannot buffer more offsets until its master is back')
@@ -137,13 +137,15 @@ export class OffsetService {
    */
   fallback({ group, topic, queueId, offset }: ConsumerOffset): number | null {
     const { queues, tables } = this.#store
-    if (!queues.isOfOtherBranch(topic, queueId, offset, this.#broker.term.isActive)) return null
+    const isLeader = this.#broker.term.isActive
+    if (!queues.isOfOtherBranch(topic, queueId, offset, isLeader)) return null
     const stored = this.known(group, topic, queueId)
     const isReader = group === GATEWAY_GROUP || !isToolGroup(group)
     const from = stored < 0 && isReader ? queues.minOffset(topic, queueId) : stored
     if (from < 0) return null
     const end = queues.maxOffset(topic, queueId)
-    if (tables.epochs.due !== null && offset > end) return Math.min(from, end)
+    // At a follower, the offset may be of the epoch that its leader has just begun.
+    if (tables.epochs.due !== null && offset > end) return isLeader ? Math.min(from, end) : null
     const next = queues.resolve(topic, queueId, offset)
     return queues.count(topic, queueId, from, next) > 0 ? from : null
   }
@@ -151,7 +153,7 @@ export class OffsetService {
   /**
    * Replaces an offset from a lost part of the log, which must not count as progress in this one.
    */
-  #resolved(commit: ConsumerOffset): ConsumerOffset {
+  resolve(commit: ConsumerOffset): ConsumerOffset {
     const { queues } = this.#store
     const { topic, queueId, offset } = commit
     const next = this.fallback(commit) ?? queues.resolve(topic, queueId, offset)

@@ -24,16 +24,19 @@ export const getMaxOffset: Handlers<MetadataContext> = {
       // The checkpoint may be from any branch of the log. The first pull moves the consumer.
       return responseTo(request, { offset: EPOCH_OFFSET_MAX - 1 })
     }
-    await awaitEpoch(broker)
+    await awaitEpoch(broker).catch(() => {})
     const end = store.queues.maxOffset(topic, queueId)
     return responseTo(request, { offset: shownOffset(request, store, queue, end) })
   }
 }
 
-/** Resolves when the epoch that this leader has proposed is applied: it changes the aliases. */
+/**
+ * Resolves when the epoch that this leader has proposed is applied: it changes the aliases. Rejects
+ * like `LeaderTerm.barrier`.
+ */
 export async function awaitEpoch({ store, term }: MetadataContext): Promise<void> {
   if (store.tables.epochs.due === null || !term.isActive) return
-  await term.barrier(CLUSTER).catch(() => {})
+  await term.barrier(CLUSTER)
 }
 
 /** GET_MIN_OFFSET (31): the first offset that the queue still has, or its alias. */
@@ -51,7 +54,7 @@ export const getMinOffset: Handlers<MetadataContext> = {
     // A seek asks for the end next, so this wait serves both bounds.
     const isWider = min < first() || mayBeAhead(broker, topic, queueId)
     const seeks = isWider && (await offsets.seekers.awaitGroupOf(caller.connection)) !== null
-    if (!seeks) await awaitEpoch(broker)
+    if (!seeks) await awaitEpoch(broker).catch(() => {})
     return responseTo(request, { offset: seeks ? min : first() })
   }
 }
