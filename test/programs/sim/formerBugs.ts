@@ -143,5 +143,10 @@ export const FORMER_BUGS: readonly Mutant[] = [
     'store/repair/queueRepair',
     'await this.#pendingTrim()',
     '0'
+  ]),
+  undone('P25', 'a cancelled copy of a snapshot waits for a chunk', 'raft/node/snapshotReceiver', [
+    'raft/node/snapshots/snapshotReceiver',
+    'return Promise.resolve(ABANDONED)',
+    ''
   ])
 ]

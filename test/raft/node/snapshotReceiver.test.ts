@@ -2,7 +2,13 @@
 import { crc32 } from 'node:zlib'
 import t from 'tap'
 import type { Platform } from '../../../src/platform/index.ts'
-import { encodeManifest, logPart, type Manifest, STATE_NAME } from '../../../src/raft/log/index.ts'
+import {
+  encodeManifest,
+  LogCopy,
+  logPart,
+  type Manifest,
+  STATE_NAME
+} from '../../../src/raft/log/index.ts'
 import { SnapshotReceiver } from '../../../src/raft/node/snapshots/snapshotReceiver.ts'
 import type { FileRange, FileRangeReply } from '../../../src/raft/wire/index.ts'
 import { MemoryDisk } from '../../helpers/memoryDisk.ts'
@@ -56,7 +62,7 @@ async function offered(change: Partial<Manifest> = {}, disk = new MemoryDisk()) 
     await source.until('the copy has ended', () => outcomes.length > 0)
     return outcomes.join()
   }
-  return { receiver, source, logger, entry, outcomes, respond, outcome }
+  return { receiver, manifest, source, logger, entry, outcomes, respond, outcome }
 }
 
 t.test('a snapshot that cannot be used is abandoned before anything is fetched', async t => {
@@ -101,3 +107,32 @@ t.test('a copy is removed once its entries are committed here', async t => {
   await receiver.stop()
   t.strictSame([disk.paths(), outcomes], [[], []])
 })
+
+// Found by seed 2025069757.
+for (const cause of ['a stop', 'a newer offer'])
+  t.test(`${cause} ends a fetch that is reading the disk`, async t => {
+    const { receiver, manifest, source, respond, outcome } = await offered()
+    const newer = { ...manifest, snapshotId: 's2' }
+    const { nextMissing } = LogCopy.prototype
+    let isStopped = false
+    const reads = t.capture(
+      LogCopy.prototype,
+      'nextMissing',
+      function (this: LogCopy, bytes: number) {
+        reads.restore()
+        if (cause === 'a newer offer') receiver.begin('n1', newer, encodeManifest(newer))
+        else
+          void receiver.stop().then(() => {
+            isStopped = true
+          })
+        return nextMissing.call(this, bytes)
+      }
+    )
+    if (cause === 'a stop') {
+      await t.resolves(source.until('it has stopped', () => isStopped))
+      return
+    }
+    for (let chunk = 0; chunk < 2; chunk++) await respond()
+    t.equal(await outcome(), 'copied')
+    t.equal(receiver.manifest?.snapshotId, 's2')
+  })

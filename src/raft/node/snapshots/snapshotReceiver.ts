@@ -146,6 +146,10 @@ export class SnapshotReceiver {
     return this.#current?.plan === 'state'
   }
 
+  #isActive(fetch: Fetch): boolean {
+    return this.#current === fetch && !this.#stopped
+  }
+
   async #fetch(current: Fetch): Promise<void> {
     if (this.#current !== current) return
     const { manifest } = current
@@ -159,7 +163,7 @@ export class SnapshotReceiver {
     } finally {
       await current.copy?.close().catch(() => {})
     }
-    if (this.#current !== current || this.#stopped) return
+    if (!this.#isActive(current)) return
     if (reason === null) {
       if (current.plan === 'discard') this.#host.discard(manifest)
       else this.#host.copied({ snapshotId, index, indexTerm, headerCrc })
@@ -193,7 +197,7 @@ export class SnapshotReceiver {
     let loggedMs = beganMs
     let loggedBytes = copy.doneBytes
     let verifyFailures = 0
-    while (this.#current === current && !this.#stopped) {
+    while (this.#isActive(current)) {
       let part: MissingPart | null
       try {
         part = await copy.nextMissing(CHUNK_BYTES)
@@ -217,7 +221,7 @@ export class SnapshotReceiver {
         return null
       }
       const bytes = await this.#pull(current, part)
-      if (this.#current !== current || this.#stopped) break
+      if (!this.#isActive(current)) break
       if (bytes === ABANDONED) return `${current.source} no longer keeps it`
       await copy.write(part, bytes)
       const nowMs = this.#clock.monotonicMs()
@@ -237,6 +241,8 @@ export class SnapshotReceiver {
   }
 
   #pull(current: Fetch, part: MissingPart): Promise<Buffer | typeof ABANDONED> {
+    // A fetch that was cancelled while it read the disk would wait for this chunk forever.
+    if (!this.#isActive(current)) return Promise.resolve(ABANDONED)
     const { snapshotId } = current.manifest
     const { file: name, offset, bytes: length } = part
     return new Promise(resolve => {
