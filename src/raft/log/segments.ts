@@ -108,9 +108,9 @@ export class Segments {
     try {
       return await segment.file
     } catch (error) {
-      segment.users -= 1
       if (segment.file !== null) this.#open -= 1
       segment.file = null
+      this.release(segment)
       throw error
     }
   }

@@ -265,6 +265,17 @@ t.test('the CRC of an entry is unknown once its header and its unit are damaged'
   )
 })
 
+t.test('a segment closes although a reader has just failed to open it', async t => {
+  const disk = new MemoryDisk()
+  const segments = new Segments(disk.mount(), '.', 4096)
+  const segment = await segments.grow()
+  await segments.closeFile(segment)
+  disk.failNext('open', 'EMFILE')
+  const [opened, closed] = [segments.acquire(segment), segments.closeFile(segment)]
+  await t.rejects(opened, { code: 'EMFILE' })
+  t.not(await Promise.race([closed, idle(disk).then(() => 'waits')]), 'waits')
+})
+
 t.test('a scan sees the requested bytes as far as they exist, and reads them once', async t => {
   const segments = new Segments(new MemoryDisk().mount(), '.', 4096)
   const contents = Buffer.alloc(4096 + 100, 'abcdefg')
