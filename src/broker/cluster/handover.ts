@@ -1,4 +1,4 @@
-import { pause, type Timer } from '../../platform/index.ts'
+import { pause, settlesWithin, type Timer } from '../../platform/index.ts'
 import type { ClusterContext } from './context.ts'
 import type { Forwarder } from './forward/index.ts'
 
@@ -68,9 +68,14 @@ export class Handover {
   /** Waits until accepted sends have completed. New requests wait for the next leader. */
   async #drain(): Promise<void> {
     const { store, term } = this.#broker
+    const { clock } = this.#broker.platform
     const timeoutMs = Math.min(DRAIN_MS_MAX, store.appendTimeoutMs + DRAIN_MARGIN_MS)
+    const deadlineMs = clock.monotonicMs() + timeoutMs
     await this.#waitWhile(() => term.isActive && store.runtime().pendingSends > 0, timeoutMs)
-    if (term.isActive) await store.offsets.awaitApplied()
+    if (!term.isActive) return
+    // A fenced leader retries its offsets forever. Without them, messages are only redelivered.
+    const leftMs = Math.max(DRAIN_MARGIN_MS, deadlineMs - clock.monotonicMs())
+    await settlesWithin(clock, leftMs, store.offsets.awaitApplied())
   }
 
   /**

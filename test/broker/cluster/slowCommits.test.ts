@@ -1,6 +1,6 @@
 // tier: fast
 import t, { type Test } from 'tap'
-import { pause } from '../../../src/platform/index.ts'
+import { pause, settlesWithin } from '../../../src/platform/index.ts'
 import {
   OWN_LANGUAGE,
   OWN_VERSION,
@@ -11,11 +11,32 @@ import { APPEND_TIMEOUT_MS } from '../../../src/store/index.ts'
 import { thorough } from '../../helpers/needs.ts'
 import { RecordingLogger } from '../../helpers/recordingLogger.ts'
 import { Mortal } from '../../raft/node/killablePlatform.ts'
-import { leaderOf, memberSettings, platform, startBroker, TestClient, until } from '../helpers.ts'
+import {
+  leaderOf,
+  memberSettings,
+  platform,
+  serving,
+  startBroker,
+  TestClient,
+  until
+} from '../helpers.ts'
 
 t.test('sends succeed at the speed of a majority with slow disks', thorough(), t => sendSlowly(t))
 
 t.test('a slow send just after a stall is stored once, too', thorough(), t => sendSlowly(t, 1_300))
+
+t.test('a fenced leader stops although an offset cannot be committed', thorough(), async t => {
+  const broker = await startBroker(t, {})
+  await serving(broker)
+  await new TestClient(t, broker.address).send('T', 'read')
+  let mayWrite = false
+  t.teardown(() => {
+    mayWrite = true
+  })
+  broker.store.fenceWrites(() => mayWrite)
+  t.ok(broker.term.commitOffset({ group: 'G', topic: 'T', queueId: 0, offset: 1 }))
+  t.ok(await settlesWithin(platform.clock, 60_000, broker.stop()))
+})
 
 async function sendSlowly(t: Test, stallMs = 0): Promise<void> {
   const settings = await memberSettings(3, { flushDiskType: 'SYNC_FLUSH' })
