@@ -740,7 +740,7 @@ export const MUTANTS: readonly Mutant[] = [
   one(
     'R-E8',
     'a campaign goes on over damage below what it counts on',
-    'core',
+    'golden',
     `${CORE}/repair.js`,
     'if (campaigns && s.log.validIndex < role.lastIndex)',
     'if (campaigns && s.log.validIndex < 0)'
