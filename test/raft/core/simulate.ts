@@ -761,6 +761,7 @@ export class Simulation {
       const leader = this.#nodes.find(n => n.core?.ready === true)
       if (leader === undefined && tick === FORCE_AFTER_TICKS) this.#force()
       if (leader === undefined) continue
+      if (tick === FORCE_AFTER_TICKS) this.#followTrim(leader)
       // Another leader may have cut it.
       if (leader.core?.term !== proposedTerm) proposedAt = -1
       if (proposedAt < 0) {
@@ -801,6 +802,19 @@ export class Simulation {
     const others = this.#nodes.filter(n => n !== node)
     if (others.some(n => n.log[last.index - 1]?.headerCrc === last.headerCrc)) return
     if (this.#damageAt(node, last.index - 1)) this.#coverage.saw('unsent entry damaged')
+  }
+
+  /**
+   * Trims a damaged entry whose last intact copy a peer has trimmed. Nodes trim independently here,
+   * but a broker's trim is in the log, so its leader executes it too.
+   */
+  #followTrim(leader: TestNode): void {
+    const peers = this.#nodes.filter(n => n !== leader)
+    const trimmed = Math.max(0, ...peers.map(n => n.startIndex))
+    const isLost = (index: number): boolean =>
+      index <= trimmed && peers.every(n => index <= n.startIndex || index > n.log.length)
+    if ([...leader.bad].some(isLost) && leader.trim(trimmed + 1))
+      this.#coverage.saw('last copy trimmed')
   }
 
   /** No further election: hand-overs to a preferred leader are over first. */
