@@ -175,9 +175,13 @@ t.test('a reader from another branch goes back, also beside others and in an out
   const returning = { ...waiting, offset: 50_000_000 }
   const { readOld } = Tail.prototype
   let failures = 2
-  t.capture(Tail.prototype, 'readOld', async function (this: typeof Tail.prototype, ...read: [number]) {
-    return failures-- > 0 ? null : await readOld.apply(this, read)
-  })
+  t.capture(
+    Tail.prototype,
+    'readOld',
+    async function (this: typeof Tail.prototype, ...read: [number]) {
+      return failures-- > 0 ? null : await readOld.apply(this, read)
+    }
+  )
   void tails.read(waiting)
   void tails.read(returning)
   await until(() => returning.offset === 0)
