@@ -374,7 +374,8 @@ export class Node implements RaftNode {
     if (core.role !== 'leader' || this.#voters() === 1) return
     const startedMs = this.#clock.monotonicMs()
     await this.#committedUpTo(core.lastIndex, Math.min(DRAIN_MS, graceMs))
-    if (core.role !== 'leader') return
+    // A halted core keeps its role, and would never end the transfer.
+    if (this.#phase === 'stopped' || core.role !== 'leader') return
     await this.#transferLeadershipTo(null, graceMs - (this.#clock.monotonicMs() - startedMs))
   }
 
@@ -433,7 +434,6 @@ export class Node implements RaftNode {
 
   #fatal(reason: string): void {
     this.#stopReason = reason
-    this.#transferEnded({ kind: 'transferEnded', target: null, ok: false, reason })
     const closed = this.#close(reason, false).catch(() => {})
     const late = new Promise<void>(resolve => void this.#clock.after(FATAL_CLOSE_MS, resolve))
     void Promise.race([closed, late]).then(() => this.#options.onFatal?.(reason))
@@ -524,6 +524,7 @@ export class Node implements RaftNode {
     this.#driver.halt()
     for (const resolve of this.#changes.values()) resolve(STOPPING)
     this.#changes.clear()
+    this.#transferEnded({ kind: 'transferEnded', target: null, ok: false, reason })
     this.#driver.transport.disconnect()
     await this.#driver.snapshots.stop()
     if (mustNotify) this.#machine.roleChanged(this.status())

@@ -1,4 +1,5 @@
 // tier: thorough (waits for elections in real time)
+import { setImmediate } from 'node:timers/promises'
 import t, { type Test } from 'tap'
 import { Cluster, type TestNode, until } from './cluster.ts'
 
@@ -105,6 +106,21 @@ t.test("a node's shutdown is reported although its disk hangs", async t => {
   t.match(leader.fatals, [/EIO/])
   letGo()
   await cluster.agreeOn(['a', 'b'], cluster.followersOf(leader))
+})
+
+t.test('the stop of a leader ends although it fails before its transfer', async t => {
+  const { leader } = await three(t)
+  leader.throwOn = 'b'
+  const bIndex = leader.raft.status().lastIndex + 1
+  leader.propose('b')
+  // The stop must find the entry appended, and not yet committed.
+  while (leader.raft.status().lastIndex < bIndex) await setImmediate()
+  let hasStopped = false
+  void leader.raft.stop().then(() => {
+    hasStopped = true
+  })
+  await until(() => hasStopped, 'the stop to end')
+  t.equal(leader.raft.status().role, 'stopped')
 })
 
 t.test('a state machine that throws ends its node, not the group', async t => {
