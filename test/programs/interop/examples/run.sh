@@ -59,8 +59,9 @@ begin() {
   if [ "$version" = go ]; then
     "$out/bin/$program" "$@" >"$logs/$name" 2>&1 &
   else
+    # Broadcast consumers of one host would share a file of offsets, and a late one would skip what the other has read.
     java -Xmx256m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 "-Duser.home=$out/home" "-Drocketmq.client.logRoot=$out/home/logs" \
-      -Drocketmq.client.logLevel=WARN "-Drocketmq.client.localOffsetStoreDir=$out/home/offsets" \
+      -Drocketmq.client.logLevel=WARN "-Drocketmq.client.localOffsetStoreDir=$out/home/offsets/$name" \
       -cp "$out/classes:$(cat "$out/classpath")" "org.apache.rocketmq.example.$program" "$@" >"$logs/$name" 2>&1 &
   fi
   pids[$name]=$!
