@@ -83,8 +83,14 @@ one() {
 }
 export -f one
 
+# The tests of delays allow 500 ms in 4.9.7, so they must not compete with starting JVMs.
+all() {
+  printf '%s\n' "${wanted[@]}" | sed '/^delay\./d' | xargs -P "$processes" -I{} bash -c 'one {}'
+  printf '%s\n' "${wanted[@]}" | sed -n '/^delay\./p' | xargs -I{} bash -c 'one {}'
+}
+
 echo "TAP version 13"
-printf '%s\n' "${wanted[@]}" | xargs -P "$processes" -I{} bash -c 'one {}' | tee "$logs/results" |
+all | tee "$logs/results" |
   awk '{ sub(/ - /, " " NR " - "); print; fflush() } END { print "1.." NR }'
 echo "# $version: $(grep -c . "$logs/results") tests, $(grep -c '^not ok' "$logs/results" || true) failed; outputs in $logs"
 ! grep -q '^not ok' "$logs/results"
