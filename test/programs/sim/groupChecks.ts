@@ -86,13 +86,23 @@ export class GroupChecks {
       .map(({ queueId, queueOffset, body }) => ({ queueId, queueOffset, body: nameOf(body) }))
     if (!this.lossless) return
     this.counts.set('lossless', 1)
-    const missing = (): string[] => workload.undelivered(history, readable)
+    // A member that offers a snapshot trims up to a minute after the others. It may have served
+    // the reader messages that retention had already deleted for the consumers.
+    const missing = (): string[] => {
+      this.#readable = this.stores.retained(TOPIC, readable)
+      return workload.undelivered(history, this.#readable)
+    }
     await this.#wait.until(
       'everything is delivered',
       () => missing().length === 0,
       () =>
         `${missing().slice(0, 5).join(', ')} (${missing().length}); ${workload.describeConsumers(history)}`
     )
+    const retained = new Set(this.#readable)
+    const deleted = readable.filter(message => !retained.has(message))
+    if (deleted.length > 0) this.counts.set('trimmed after the read', 1)
+    // Those that were not consumed must be reported to the operator, as all trimmed ones.
+    this.trimmed = [...this.trimmed, ...deleted]
   }
 
   /** Compares the clients' history with the result of `readMessages`. */

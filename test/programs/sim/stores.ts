@@ -45,6 +45,15 @@ export class Stores {
     )
   }
 
+  /** Returns the messages that any member still has; all of them while a member is down. */
+  retained<T extends Position>(topic: string, messages: readonly T[]): readonly T[] {
+    const stores = this.memberStores()
+    if (stores === null) return messages
+    return messages.filter(({ queueId, queueOffset }) =>
+      stores.some(({ queues }) => queueOffset >= queues.minOffset(topic, queueId))
+    )
+  }
+
   /** Bodies of all that was ever stored in a topic. */
   async everIn(topic: string, read: () => Promise<ReceivedMessage[]>): Promise<string[]> {
     const readable = await read()
