@@ -20,7 +20,7 @@ import { TOPIC } from './plan.ts'
 import { POP_GROUP, POP_TOPIC } from './pops.ts'
 import type { Redundancy } from './redundancy.ts'
 import { RESEND_TOPIC, type Resends } from './resends.ts'
-import { counted, positionOf, Stores } from './stores.ts'
+import { counted, keyOf, positionOf, Stores } from './stores.ts'
 import { TieredChecker } from './tiered.ts'
 import { TIMED_TOPIC, type TimedClient } from './timers.ts'
 import { CALM_MS, CHECK_MS, Waits } from './waits.ts'
@@ -88,8 +88,10 @@ export class GroupChecks {
     this.counts.set('lossless', 1)
     // A member that offers a snapshot trims up to a minute after the others. It may have served
     // the reader messages that retention had already deleted for the consumers.
+    // A later trim excuses nothing.
+    const expired = new Set(this.stores.trimmed(TOPIC).map(keyOf))
     const missing = (): string[] => {
-      this.#readable = this.stores.retained(TOPIC, readable)
+      this.#readable = readable.filter(m => !expired.has(keyOf(m)) || this.stores.retains(TOPIC, m))
       return workload.undelivered(history, this.#readable)
     }
     await this.#wait.until(

@@ -45,13 +45,10 @@ export class Stores {
     )
   }
 
-  /** Returns the messages that any member still has; all of them while a member is down. */
-  retained<T extends Position>(topic: string, messages: readonly T[]): readonly T[] {
+  /** Returns whether any member still has this message; true while one is down. */
+  retains(topic: string, { queueId, queueOffset }: Position): boolean {
     const stores = this.memberStores()
-    if (stores === null) return messages
-    return messages.filter(({ queueId, queueOffset }) =>
-      stores.some(({ queues }) => queueOffset >= queues.minOffset(topic, queueId))
-    )
+    return stores?.some(({ queues }) => queueOffset >= queues.minOffset(topic, queueId)) ?? true
   }
 
   /** Bodies of all that was ever stored in a topic. */
@@ -208,7 +205,7 @@ export function positionOf({ queue: { queueId }, queueOffset }: ReceivedMessage)
   return { queueId, queueOffset }
 }
 
-function keyOf({ queueId, queueOffset }: Position): string {
+export function keyOf({ queueId, queueOffset }: Position): string {
   return `${queueId}@${queueOffset}`
 }
 

@@ -115,6 +115,7 @@ t.test('the stop of a leader ends although it fails before its transfer', async 
   leader.propose('b')
   // The stop must find the entry appended, and not yet committed.
   while (leader.raft.status().lastIndex < bIndex) await setImmediate()
+  t.ok(leader.raft.commitIndex < bIndex)
   let hasStopped = false
   void leader.raft.stop().then(() => {
     hasStopped = true
