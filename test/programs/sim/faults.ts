@@ -324,6 +324,7 @@ export class Faults {
         const jumpMs = random.skewed(100, 2 * HOUR_MS) * (random.chance(0.5) ? 1 : -1)
         machine.wallOffsetMs += Math.round(jumpMs)
         machine.hasClockJumped = true
+        group.checker.countClockJumps()
         break
       }
       case 'clocksJump':

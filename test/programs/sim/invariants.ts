@@ -68,6 +68,8 @@ export interface EvaluateOptions {
  * disks when it is first applied, and leads to the same state on all of them.
  */
 export class Checker {
+  /** Whether the machines whose clocks have jumped were ever a majority of the voters. */
+  hasGroupClockJumped = false
   readonly #o: EvaluateOptions
   readonly #members = new Map<string, Member>()
   readonly #committed: Committed[] = []
@@ -175,6 +177,7 @@ export class Checker {
       apply: entries => {
         if (process?.alive !== true) return
         this.#apply(member, entries, store)
+        if (entries.some(({ kind }) => kind === EntryKind.configuration)) this.countClockJumps()
         // A retry is stored again if its first copy is damaged or deleted.
         if (member.harmedMs !== Number.NEGATIVE_INFINITY) return
         for (const entry of entries) {
@@ -243,6 +246,18 @@ export class Checker {
 
   closed(machine: Machine): void {
     this.#member(machine).node = null
+  }
+
+  /** Updates `hasGroupClockJumped`. Call it when a clock jumps or the voters change. */
+  countClockJumps(): void {
+    const members = [...this.#members.values()]
+    const jumped = members.flatMap(({ machine }) => (machine.hasClockJumped ? machine.name : []))
+    if (jumped.length === 0) return
+    for (const { node } of members) {
+      const voters = node?.status().members.filter(({ role }) => role === 'voter') ?? []
+      const count = voters.filter(({ id }) => jumped.includes(id)).length
+      if (2 * count > voters.length) this.hasGroupClockJumped = true
+    }
   }
 
   /** Checks values that must never fall on a running node. */

@@ -186,9 +186,10 @@ export class JobClient {
     )
     // The group's time is the median of its clocks. Each time that goes back, the leader
     // reschedules the job and logs it, and the ticks may go back once.
-    const { brokers, log } = this.group
-    const jumped = brokers.filter(({ hasClockJumped }) => hasClockJumped).length
-    const allowed = 2 * jumped > brokers.length ? (log.warnings.get('LMQ3072') ?? 1) : 0
+    const { checker, log } = this.group
+    // All members may have been down at the jump.
+    checker.countClockJumps()
+    const allowed = checker.hasGroupClockJumped ? (log.warnings.get('LMQ3072') ?? 1) : 0
     this.#count('ticks repeated', repeats.length)
     return repeats.length > allowed ? repeats : []
   }
