@@ -58,7 +58,7 @@ export class Faults {
     this.#random = random
     this.#only = only
     this.#victim = random.pick(group.brokers)
-    this.#operator = new Operator(group, (delayMs, run) => this.#later(delayMs, run))
+    this.#operator = new Operator(group, this.#victim, (delayMs, run) => this.#later(delayMs, run))
   }
 
   /** Begins a period of faults. One group at a time `injectsShared`, which keeps their rates. */

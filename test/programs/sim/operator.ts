@@ -17,10 +17,13 @@ type Done = (kind: string, machine: Machine, text: string) => void
 /** An operator's commands to a disturbed group. */
 export class Operator {
   readonly #group: SimGroup
+  readonly #victim: Machine
   readonly #later: (delayMs: number, run: () => void) => void
 
-  constructor(group: SimGroup, later: (delayMs: number, run: () => void) => void) {
+  /** `victim` is the machine whose disk may lose data. */
+  constructor(group: SimGroup, victim: Machine, later: (delayMs: number, run: () => void) => void) {
     this.#group = group
+    this.#victim = victim
     this.#later = later
   }
 
@@ -114,15 +117,20 @@ export class Operator {
       again('nobody leads')
       return
     }
-    group.running
-      .get(leader)!
-      .store.raft.changeMembership(change)
-      .then(
-        ({ refusal, text }) => {
-          if (refusal === null) done(kind, leader, change.id)
-          else again(text)
-        },
-        (error: unknown) => again(String(error))
-      )
+    const { raft } = group.running.get(leader)!.store
+    const voters = raft.status().members.filter(({ role }) => role === 'voter')
+    // As the only voter, the victim would commit entries that no other disk has.
+    const hasOtherVoter = voters.some(({ id }) => id !== change.id && id !== this.#victim.name)
+    if (change.op === 'remove' && !hasOtherVoter) {
+      done('keepMember', leader, change.id)
+      return
+    }
+    raft.changeMembership(change).then(
+      ({ refusal, text }) => {
+        if (refusal === null) done(kind, leader, change.id)
+        else again(text)
+      },
+      (error: unknown) => again(String(error))
+    )
   }
 }
