@@ -182,7 +182,9 @@ function environmentOf({ nameServers }: Cluster, fault: Fault): NodeJS.ProcessEn
     PROXY_ADDR: '127.0.0.1:8081',
     ...{ FIRST_NUMBER: '0', TAG: 'v1', FILTER: '*', PAUSE_MS: '200' },
     // Six brokers with TLS leave two cores little time for messages.
-    ...(IS_PRODUCTION && { PAUSE_MS: '1000', GRPC_DEFAULT_SSL_ROOTS_FILE_PATH: CLIENTS_CA }),
+    ...(IS_PRODUCTION && { PAUSE_MS: '1000' }),
+    // The Python and Node.js programs use TLS if this is set, so they must not inherit it.
+    GRPC_DEFAULT_SSL_ROOTS_FILE_PATH: IS_PRODUCTION ? CLIENTS_CA : undefined,
     ...(hasAccounts(fault) && {
       ACCESS_KEY: APPLICATION.accessKey,
       SECRET_KEY: APPLICATION.secretKey
