@@ -42,6 +42,8 @@ export interface Fault {
 
 /** The follower has delivered so many messages for each application when it is lost. */
 const FOLLOWER_MESSAGES = 5
+/** RocketMQ rejects a topic that is ordered by key. */
+const ON_ROCKETMQ: Partial<Fault> = { isRocketMq: true, includes: (_, kind) => kind !== 'keyed' }
 const proxyLink = new ProxyLink()
 
 async function isolate({ nodes }: Cluster, node: string, from: readonly string[]): Promise<void> {
@@ -104,7 +106,7 @@ export const FAULTS: readonly Fault[] = [
     }
   },
   { name: 'kill-all', title: 'kill with the supervisor', inject: killAndRestart },
-  { name: 'rocketmq-kill', title: 'RocketMQ: kill', isRocketMq: true, inject: killAndRestart },
+  { name: 'rocketmq-kill', title: 'RocketMQ: kill', ...ON_ROCKETMQ, inject: killAndRestart },
   { name: 'machine', title: 'lost machine', inject: loseMachine },
   {
     name: 'machine-poll',
@@ -116,7 +118,7 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'rocketmq-machine',
     title: 'RocketMQ: lost machine',
-    isRocketMq: true,
+    ...ON_ROCKETMQ,
     inject: loseMachine
   },
   {

@@ -73,12 +73,9 @@ function selected<T extends { name: string }>(all: readonly T[], names: string):
   })
 }
 
-function clientsOf({ includes = () => true, isRocketMq }: Fault): Client[] {
-  // RocketMQ rejects a topic that is ordered by key.
-  const runs = (client: Client, kind: Kind): boolean =>
-    includes(client, kind) && !(isRocketMq && kind === 'keyed')
+function clientsOf({ includes = () => true }: Fault): Client[] {
   return clients
-    .map(client => ({ ...client, kinds: client.kinds.filter(kind => runs(client, kind)) }))
+    .map(client => ({ ...client, kinds: client.kinds.filter(kind => includes(client, kind)) }))
     .filter(({ kinds }) => kinds.length > 0)
 }
 

@@ -183,7 +183,7 @@ function environmentOf({ nameServers }: Cluster, fault: Fault): NodeJS.ProcessEn
     ...{ FIRST_NUMBER: '0', TAG: 'v1', FILTER: '*', PAUSE_MS: '200' },
     // Six brokers with TLS leave two cores little time for messages.
     ...(IS_PRODUCTION && { PAUSE_MS: '1000' }),
-    // The Python and Node.js programs use TLS if this is set, so they must not inherit it.
+    // The gRPC programs, except Java's, use TLS if this is set, so they must not inherit it.
     GRPC_DEFAULT_SSL_ROOTS_FILE_PATH: IS_PRODUCTION ? CLIENTS_CA : undefined,
     ...(hasAccounts(fault) && {
       ACCESS_KEY: APPLICATION.accessKey,
