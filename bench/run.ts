@@ -71,4 +71,6 @@ async function main(): Promise<number> {
   }
 }
 
-process.exitCode = await main()
+const exitCode = await main()
+// A skipped peer or row has already set the code.
+process.exitCode ||= exitCode

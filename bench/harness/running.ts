@@ -1,3 +1,4 @@
+import process from 'node:process'
 import type { Series } from '../report/figures.ts'
 import type { Row } from '../report/results.ts'
 import { LOADS, type Load, type Options } from './options.ts'
@@ -28,13 +29,19 @@ export async function start(system: System): Promise<string | null> {
   return system.start()
 }
 
-/** Those of the peers that serve; a word about each other one. */
+/** Reports a peer or row that cannot be measured. The run continues, and then exits with 1. */
+export function reportSkipped(name: string, reason: string): void {
+  console.error(`Skipped ${name}: ${reason}.`)
+  process.exitCode = 1
+}
+
+/** Starts the peers, and returns those that serve. */
 export async function startPeers(peers: readonly System[]): Promise<System[]> {
   const serving: System[] = []
   for (const peer of peers) {
     const reason = await start(peer).catch((error: Error) => error.message)
     if (reason === null) serving.push(peer)
-    else console.error(`Left out, ${peer.name}: ${reason}.`)
+    else reportSkipped(peer.name, reason)
   }
   return serving
 }

@@ -6,7 +6,15 @@ import { Floor } from '../clusters/floor.ts'
 import { LedgerMq, POSITIONS, type Variant } from '../clusters/ledgermq.ts'
 import { LOADS, type Load, type Options, type PeerName, type RowName } from '../harness/options.ts'
 import { alternate } from '../harness/rounds.ts'
-import { measurePairs, measureRow, start, startPeers, stop, warmUp } from '../harness/running.ts'
+import {
+  measurePairs,
+  measureRow,
+  reportSkipped,
+  start,
+  startPeers,
+  stop,
+  warmUp
+} from '../harness/running.ts'
 import type { System } from '../harness/system.ts'
 import { WARM_UP_HEAD, warmUntilLevel, warmUpLine } from '../harness/warmUp.ts'
 import { measureProducer, resolveProducer } from '../peers/javaProducer.ts'
@@ -215,11 +223,11 @@ function printPairs(rows: readonly Row[]): void {
   if (lines.length > 0) console.log(['', ...PAIRS_HEAD, ...lines].join('\n'))
 }
 
-/** The same program for ours and for RocketMQ. Null, with a word, where it cannot be had. */
+/** Runs the same producer against each system. Returns null if it cannot be built. */
 async function javaRow(systems: readonly System[], options: Options): Promise<Row | null> {
   const producer = await resolveProducer()
   if ('reason' in producer) {
-    console.error(`Left out, the Java producer: ${producer.reason}.`)
+    reportSkipped('the Java producer', producer.reason)
     return null
   }
   const load: Load = { ...LOADS[0]!, row: 'java', name: '1 KiB, Java producer, 64 threads' }
