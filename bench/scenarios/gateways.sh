@@ -6,7 +6,7 @@
 #   bench/scenarios/gateways.sh connected [CLIENTS]      50 000 idle connections; needs as many open files
 #   bench/scenarios/gateways.sh selector [UNWANTED]      a JMS selector behind 10 000 unwanted messages
 # SERVERS=gateway or SERVERS=mosquitto leaves out the other one. PORT_OFFSET is 20600 when not set.
-set -eu
+set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 what="${1:-}"
 if ! [[ "$what" =~ ^(rate|away|connected|selector)$ ]]; then
