@@ -159,7 +159,7 @@ async function rcloneCat({ url }: ObjectStore): Promise<number> {
 async function measureDisk(ours: LedgerMq): Promise<void> {
   const store = join(ours.directory, 'node00')
   const [storeMib, bucketMib] = [await settled(store), usedMib(directory)]
-  const parts = ['raft', 'consumequeue', 'index', 'state'].map(name => [
+  const parts = ['raft', 'consumequeue', 'index', 'pages', 'state'].map(name => [
     name,
     usedMib(join(store, name))
   ])
