@@ -9,6 +9,11 @@ export const PREFIX = '10.77.0'
 export const HARNESS_ADDRESS = `${PREFIX}.1`
 /** Nobody's: what is sent to it is lost without a word. */
 const NOWHERE_MAC = '02:00:00:00:00:01'
+/**
+ * By default, a bridge takes the lowest address of its ports. Unplugging that port changes it,
+ * which removes the harness's cuts and makes the nodes' ARP caches stale.
+ */
+const BRIDGE_MAC = '02:00:00:00:00:02'
 /** A link that hardly moves: about 50 KB a second, and up to half a second in a queue. */
 const SLOW = ['rate', '400kbit', 'burst', '4kb', 'latency', '500ms']
 
@@ -28,7 +33,7 @@ export class Links {
 
   async open(): Promise<void> {
     await exec('mount', ['-t', 'tmpfs', 'tmpfs', '/run'])
-    await ip('link', 'add', 'hub', 'type', 'bridge')
+    await ip('link', 'add', 'hub', 'address', BRIDGE_MAC, 'type', 'bridge')
     await ip('addr', 'add', `${this.address(HARNESS)}/24`, 'dev', 'hub')
     await ip('link', 'set', 'hub', 'up')
     await ip('link', 'set', 'lo', 'up')
