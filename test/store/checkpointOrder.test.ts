@@ -8,6 +8,7 @@ import { newGroup } from '../../src/broker/metadata/groups/unusedGroups.ts'
 import { newTopic } from '../../src/broker/metadata/topics/index.ts'
 import { createRealPlatform } from '../../src/platform/index.ts'
 import { SystemTopic } from '../../src/protocol/index.ts'
+import { placeholderFor } from '../../src/raft/log/index.ts'
 import type { MetaRecord } from '../../src/store/checkpoint/metaRecord.ts'
 import { decodeQueue, RecordKind } from '../../src/store/database/tablesCodec.ts'
 import type { Command, KeyValueChange } from '../../src/store/index.ts'
@@ -221,4 +222,31 @@ t.test('a replay after a power loss does not repeat what the tables already have
   await script.start('start', 'boot-2')
   const { store } = script.opened
   t.strictSame([store.runtime().counters.appliedEntries, store.tables.timers.count], [3, 1])
+})
+
+t.test('a queue keeps its end after a power loss, although its last entry is lost', async t => {
+  const script = new Script()
+  await script.start('create', 'boot-1')
+  await script.step('a checkpoint without a sync', () => script.commit('A', 'A', 'B'), 1)
+  const { entries } = script.log
+  const lost = entries.at(-2)!
+  const location = { ...lost, sizeBytes: lost.bytes.length, headerCrc: 0 }
+  entries.splice(-2, 1, placeholderFor(location, 0, lost.timeMs))
+  await script.start('start', 'boot-2')
+  t.equal(script.opened.store.queues.maxOffset('A', 0), 2, 'its offset is not used again')
+})
+
+t.test('a checkpoint of many queues pauses between files, until another one waits', async t => {
+  const script = new Script()
+  const topics = Array.from({ length: 64 }, (_, i) => `T${i}`)
+  const writes = (): number =>
+    script.trace.lines.filter(line => line.includes('write consumequeue')).length
+  await script.start('create', 'boot-1')
+  script.commit(...topics)
+  while (writes() === 0) await script.step('wait for the checkpoint', () => {}, 1)
+  t.equal(writes(), 1)
+  const waiting = script.opened.store.checkpoint()
+  await script.step('the pause ends', () => script.clock.advance(4))
+  await waiting
+  t.equal(writes(), topics.length)
 })

@@ -107,6 +107,18 @@ t.test('the log loses what exceeds the limit, not counting files that came later
   t.strictSame([member.usage.capacityBytes, member.usage.logCapacityBytes], [8000, 7500])
 })
 
+t.test("the log's capacity is limited by its own disk and by those of a majority", async t => {
+  for (const [diskBytes, logCapacityBytes] of [
+    [6000, 4100],
+    [20_000, 7500]
+  ] as const) {
+    const member = new Member()
+    member.peers.push({ voter: true, diskBytes }, { voter: true, diskBytes })
+    await member.check(100, 1000)
+    t.equal(member.usage.logCapacityBytes, logCapacityBytes)
+  }
+})
+
 t.test('nothing is deleted if that cannot help', async t => {
   t.strictSame(await new Member().check(300, 8500), [300, 0, false])
   t.strictSame(await new Member().check(300, 8501), [0, 8501, false])
