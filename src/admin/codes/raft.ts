@@ -116,7 +116,8 @@ export const raftCodes: LogCodes = {
     level: 'warn',
     summary:
       'The leader transfers leadership because its disk is slow or full, its log is damaged, or its link is congested.',
-    remedy: "Check the disk's latency and free space, or the link's bandwidth."
+    remedy:
+      "Check the disk's latency and free space, or the link's bandwidth. If it reaches only some members, check their disks too."
   },
   LMQ1021: {
     level: 'warn',

@@ -71,6 +71,7 @@ export function advanceLeaderCommit(s: RaftState, role: LeaderRole): void {
   )
   if (index <= s.commitIndex || s.log.terms.termAt(index) !== s.term) return
   commitTo(s, index)
+  role.commitWaitTicks = 0
   role.committedEndBytes = s.log.locations.endAt(index)
   changeCommitted(s, role)
   checkRecovered(s)

@@ -144,6 +144,7 @@ export function becomeLeader(s: RaftState): void {
     preferredFitTicks: 0,
     transferRetryTick: 0,
     backlogTicks: 0,
+    commitWaitTicks: 0,
     change: null,
     membershipTicks: 0
   }

@@ -115,6 +115,8 @@ export interface LeaderRole {
   stuckTicks: number
   /** Ticks for which entries have been waiting on the links to all followers (R-T4). */
   backlogTicks: number
+  /** Ticks with uncommitted entries since the last commit (R-T4). */
+  commitWaitTicks: number
   preferredCheckTicks: number
   preferredFitTicks: number
   /** No transfer by R-D9 begins before this tick, because the last one failed. */

@@ -17,6 +17,8 @@ const SLOW_DOUBLINGS_MAX = 3
 const HUNG_FACTOR = 2 ** SLOW_DOUBLINGS_MAX
 /** Election timeouts with a backlog until a link is congested. One large entry takes fewer. */
 const CONGESTED_TIMEOUTS = 10
+/** Election timeouts without a commit until a term has stalled. A reconnect takes fewer. */
+const STALLED_TIMEOUTS = 4
 
 export function startTransfer(s: RaftState, target: NodeId | null): void {
   const role = s.role
@@ -116,7 +118,7 @@ export function stepDownIfStuck(s: RaftState, role: LeaderRole, count: number): 
  * the others may be unable to win without its log.
  */
 export function stepDownIfDiskHangs(s: RaftState, role: LeaderRole): boolean {
-  if (s.syncMs < HUNG_FACTOR * s.slowDiskMs || role.transfer !== null) return false
+  if (!isHung(s, s.syncMs) || role.transfer !== null) return false
   const failures = s.backoff.failuresOf(s.selfId, s.nowTick)
   if (s.syncMs < HUNG_FACTOR * s.slowDiskMs * 2 ** failures) return false
   const hasFaster = [...role.progress.values()].some(
@@ -133,6 +135,7 @@ export function stepDownIfDiskHangs(s: RaftState, role: LeaderRole): boolean {
 
 export function transferTick(s: RaftState, role: LeaderRole, count: number): void {
   role.backlogTicks = hasLinkBacklog(s, role) ? role.backlogTicks + count : 0
+  if (s.commitIndex < s.log.lastIndex) role.commitWaitTicks += count
   if (role.transfer !== null) {
     role.transfer.ticks += count
     if (role.transfer.ticks < transferTimeoutTicks(s, role, role.transfer)) {
@@ -176,6 +179,10 @@ function isFaulty(s: RaftState): boolean {
   return s.damaged || hasLongRepair(s) || s.diskLevel !== 'ok'
 }
 
+function isHung(s: RaftState, syncMs: number): boolean {
+  return syncMs >= HUNG_FACTOR * s.slowDiskMs
+}
+
 /** Whether a latency is slow in itself, and also compared with another. */
 function isMuchSlower(s: RaftState, ms: number, thanMs: number): boolean {
   return ms >= s.slowDiskMs && ms > 2 * thanMs
@@ -194,7 +201,7 @@ function latencyMs(s: RaftState, p: Progress): number {
  */
 function isBottleneck(s: RaftState, role: LeaderRole): boolean {
   if (s.syncMs < s.slowDiskMs) return false
-  if (s.syncMs >= HUNG_FACTOR * s.slowDiskMs) return true
+  if (isHung(s, s.syncMs)) return true
   // If all disks stall now and then, leadership must not move with each stall.
   const doublings = Math.min(s.backoff.recentFailures(s.nowTick) - 1, SLOW_DOUBLINGS_MAX)
   if (s.syncMs < s.slowDiskMs * 2 ** doublings) return false
@@ -221,10 +228,26 @@ function hasLinkBacklog(s: RaftState, role: LeaderRole): boolean {
  * hangs. That member's keep-alives satisfy check-quorum, so only a transfer ends the term.
  */
 function isBlockedByHungDisk(s: RaftState, role: LeaderRole): boolean {
-  if (![...role.progress.values()].some(p => p.voter && losesEntries(p))) return false
+  const isLosing = [...role.progress.values()].some(p => p.voter && losesEntries(p))
+  if (!isLosing && !isPartitioned(s, role)) return false
   const stores = (p: Progress): boolean =>
-    isAvailable(s, p) && !losesEntries(p) && p.syncMs < HUNG_FACTOR * s.slowDiskMs
+    isAvailable(s, p) && !losesEntries(p) && !isHung(s, p.syncMs)
   return countVoters(role, stores) < s.majority
+}
+
+/**
+ * Whether commits have stalled while one voter's disk hangs and another is unreachable. That voter
+ * may be dead and the disk only slow, so each own failure doubles the wait.
+ */
+function isPartitioned(s: RaftState, role: LeaderRole): boolean {
+  const failures = s.backoff.failuresOf(s.selfId, s.nowTick)
+  if (role.commitWaitTicks < STALLED_TIMEOUTS * s.electionTimeout.ticks * 2 ** failures)
+    return false
+  const voters = [...role.progress.values()].filter(p => p.voter)
+  return (
+    voters.some(p => !isInContact(s, p)) &&
+    voters.some(p => isInContact(s, p) && isHung(s, p.syncMs))
+  )
 }
 
 /**
@@ -306,10 +329,11 @@ function replacement(s: RaftState, role: LeaderRole): Progress | undefined {
   if (!isSlow && !isFaulty(s) && !isCongested(s, role)) return undefined
   const eligible = eligibleFollowers(s, role).filter(p => {
     if (isFaulty(s)) return true
+    if (!isSlow && isPartitioned(s, role)) return !isHung(s, p.syncMs) && !losesEntries(p)
+    // A slow leader still commits, and a member in backoff may not.
+    if (isBackingOff(s, p) && !isHung(s, s.syncMs)) return false
     if (isSlow) return isMuchSlower(s, s.syncMs, latencyMs(s, p))
-    return (
-      isHealthy(s, p) && !losesEntries(p) && !isBackingOff(s, p) && !isUnlistedUnlikeLeader(s, p)
-    )
+    return isHealthy(s, p) && !losesEntries(p) && !isUnlistedUnlikeLeader(s, p)
   })
   const fastestMs = Math.min(...eligible.map(p => p.syncMs))
   const best = narrow(

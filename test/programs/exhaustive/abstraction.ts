@@ -44,7 +44,7 @@ export function normalize(s: RaftState, hasFallback: boolean): void {
     // As after a timeout. The leader's next append repeats all that the role holds.
     s.role = followerRole(null)
   } else if (role.kind === 'leader') {
-    role.preferredCheckTicks = role.membershipTicks = 0
+    role.preferredCheckTicks = role.membershipTicks = role.commitWaitTicks = 0
     for (const p of role.progress.values()) {
       p.streamSeq = p.validFromSeq = 1
       p.sinceSentTicks = p.sinceContactTicks = p.failedConnections = p.caughtUpBeats = 0

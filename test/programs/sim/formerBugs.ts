@@ -148,5 +148,15 @@ export const FORMER_BUGS: readonly Mutant[] = [
     'raft/node/snapshots/snapshotReceiver',
     'return Promise.resolve(ABANDONED)',
     ''
+  ]),
+  undone('P26', 'a hung follower keeps a partitioned leader', 'raft/core/delays', [
+    'raft/core/transfer',
+    ' && !isPartitioned(s, role)',
+    ''
+  ]),
+  undone('P27', 'a slow leader transfers leadership to a member in backoff', 'raft/core/delays', [
+    'raft/core/transfer',
+    'isBackingOff(s, p) && !isHung(s, s.syncMs)',
+    'isBackingOff(s, p) && !isSlow'
   ])
 ]

@@ -817,7 +817,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: `${CORE}/transfer.js`,
-        from: 'if (s.syncMs >= HUNG_FACTOR * s.slowDiskMs)',
+        from: 'if (isHung(s, s.syncMs))',
         to: 'if (true)'
       },
       {

@@ -99,3 +99,44 @@ t.test('a follower whose disk hangs does not keep a leader whose entries get los
   script.run('block n0 n1\nunblock n0 n1\nrun\nblock n0 n1')
   t.ok(ticksUntil(script, 'transferring leadership to n4') <= 2 * T)
 })
+
+/** Returns a group of five whose leader reaches only n4, and n3, whose disk hangs. */
+function partitionedLeader(): Script {
+  const script = new Script()
+  script.run('add-nodes 5 led\nblock n0 n1\nblock n0 n2\nhold-writes n3\nsync-ms n3 9000')
+  return script
+}
+
+t.test('a follower whose disk hangs does not keep a partitioned leader', async t => {
+  for (const syncMs of [0, 2000]) {
+    const script = partitionedLeader()
+    t.notMatch(script.run(`sync-ms n4 ${syncMs}\nelapse ${5 * T}`), 'transfer', 'it is idle')
+    script.run('propose n0')
+    t.ok(ticksUntil(script, 'n4 committed') <= 6 * T, `the successor syncs in ${syncMs} ms`)
+  }
+})
+
+t.test('a partitioned leader stays while it commits, and longer after failures', async t => {
+  for (const [failures, waitTicks] of [
+    [0, 3 * T],
+    [2, 15 * T]
+  ] as const) {
+    const script = partitionedLeader()
+    recordFailures(script, 'n0', failures)
+    for (let entry = 0; entry < 3; entry++)
+      t.notMatch(script.run(`propose n0\nelapse ${waitTicks}\nwrite n3\nrun`), 'transfer')
+  }
+})
+
+/** Makes n0 remember failed terms of a member. */
+function recordFailures({ cluster }: Script, id: NodeId, count: number): void {
+  const { backoff, nowTick } = cluster.node('n0').state!
+  for (let i = 0; i < count; i++) backoff.failed(id, nowTick, true)
+}
+
+t.test('a member in backoff replaces a leader whose disk hangs, but not a slow one', async t => {
+  const script = ledGroup()
+  for (const id of ['n1', 'n2']) recordFailures(script, id, 2)
+  t.notMatch(script.run(`sync-ms n0 7900\nelapse ${2 * T}`), 'transfer')
+  t.match(script.run('sync-ms n0 8000\nelapse 1'), 'transferring leadership to n1')
+})
