@@ -18,6 +18,7 @@ export type AgentRequest =
   | { op: 'start' | 'kill' | 'crash' | 'stop' | 'pause' | 'resume'; nodes: readonly string[] }
   | { op: 'damage'; node: string; damage: Damage; seed: number }
   | { op: 'fill' | 'free' | 'reboot' | 'backup' | 'putBack' | 'damageCodes'; node: string }
+  | { op: 'hasCheckpoint'; node: string }
   | { op: 'cut'; pairs: readonly (readonly [from: string, to: string])[] }
   | { op: 'slow'; node: string; direction?: 'in' }
   | { op: 'strangers'; node: string; seed: number; holdMs: number }
@@ -86,6 +87,8 @@ bus.serve<AgentRequest>(Subject.agent, async request => {
       return nodes.free(request.node)
     case 'reboot':
       return nodes.reboot(request.node)
+    case 'hasCheckpoint':
+      return nodes.hasCheckpoint(request.node)
     case 'backup':
       return nodes.backup(request.node)
     case 'putBack':

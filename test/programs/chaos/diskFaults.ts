@@ -13,6 +13,8 @@ const LOG = 'raft/data'
 /** Files that a node writes. Any of them may be the first to run out of space. */
 const PARTS = [LOG, 'raft/index', 'raft/membership', 'consumequeue', '/store/index/'] as const
 const COPY = 'LMQ1032.*a copy or a backup'
+/** A checkpoint of many queues waits for up to a minute. */
+const CHECKPOINT_TIMEOUT_MS = 180_000
 const BROKEN = ['write', 'sync'] as const
 
 async function fault(fixture: Fixture, node: string, disk: DiskFault | null): Promise<void> {
@@ -204,12 +206,19 @@ async function takeBackup(fixture: Fixture, node: string): Promise<void> {
   await fixture.whole()
 }
 
+/** Waits for state that a reboot makes doubtful. A wiped or cleanly stopped member has none. */
+function awaitCheckpoint(fixture: Fixture, node: string): Promise<void> {
+  const hasCheckpoint = (): Promise<boolean> => fixture.agent({ op: 'hasCheckpoint', node })
+  return fixture.until(`a checkpoint of ${node}`, hasCheckpoint, CHECKPOINT_TIMEOUT_MS)
+}
+
 const others: Fault[] = [
   {
     name: 'reboot',
     ownOnly: true,
     async run(fixture, began) {
       const node = fixture.random.pick(BROKERS)
+      await awaitCheckpoint(fixture, node)
       began(node)
       await fixture.agent({ op: 'kill', nodes: [node] })
       await fixture.furtherSends(SLEPT_SENDS)
@@ -226,7 +235,7 @@ const others: Fault[] = [
       hardCase(
         fixture,
         began,
-        async () => {},
+        damaged => awaitCheckpoint(fixture, damaged),
         async damaged => void (await fixture.agent({ op: 'reboot', node: damaged })),
         'LMQ2012'
       )

@@ -1,6 +1,6 @@
 import { type ChildProcess, execFile } from 'node:child_process'
 import { createWriteStream, type WriteStream } from 'node:fs'
-import { cp, mkdir, open, readdir, rm, statfs } from 'node:fs/promises'
+import { cp, mkdir, open, readdir, readFile, rm, statfs } from 'node:fs/promises'
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import process from 'node:process'
@@ -265,6 +265,15 @@ export class Nodes {
   /** The next start takes its machine for one that was rebooted. */
   async reboot(name: string): Promise<void> {
     this.#node(name).boots += 1
+  }
+
+  /** Whether its process has written a checkpoint. LevelDB begins a new log at each start. */
+  async hasCheckpoint(name: string): Promise<boolean> {
+    const state = join(this.#position(name).store, 'state')
+    const logs = (await readdir(state)).filter(file => file.endsWith('.log'))
+    // A compaction may have deleted the file.
+    const texts = logs.map(file => readFile(join(state, file), 'latin1').catch(() => ''))
+    return (await Promise.all(texts)).some(text => text.includes('"clean":false'))
   }
 
   /** Copies the disk of a node that is down, and keeps the copy beside it. */

@@ -156,10 +156,14 @@ export class Fixture {
     )
   }
 
-  async until(what: string, holds: () => Promise<boolean>): Promise<void> {
-    const deadlineMs = sharedNowMs() + WHOLE_TIMEOUT_MS
+  async until(
+    what: string,
+    holds: () => Promise<boolean>,
+    timeoutMs = WHOLE_TIMEOUT_MS
+  ): Promise<void> {
+    const deadlineMs = sharedNowMs() + timeoutMs
     while (!(await holds())) {
-      if (sharedNowMs() > deadlineMs) throw new Error(`${what}: not within ${WHOLE_TIMEOUT_MS} ms`)
+      if (sharedNowMs() > deadlineMs) throw new Error(`${what}: not within ${timeoutMs} ms`)
       await pause(POLL_MS)
     }
   }
