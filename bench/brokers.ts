@@ -156,7 +156,7 @@ export class Brokers {
     clearTimeout(late)
   }
 
-  /** Returns the process id of the broker itself, not of its supervisor. */
+  /** Returns the process id of the broker, not of its supervisor. The broker must serve already. */
   pid(member: number): string {
     const supervisor = this.#programs.get(`n${member}`)!.pid!
     return String(brokerOf(supervisor) ?? supervisor)

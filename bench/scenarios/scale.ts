@@ -152,10 +152,10 @@ async function compare(emptyPid: string, fullPid: string): Promise<void> {
 }
 
 async function main(): Promise<void> {
-  let pid = full.pid(0)
-  const emptyPid = empty.pid(0)
   await serving()
   await serving(emptyAddress)
+  let pid = full.pid(0)
+  const emptyPid = empty.pid(0)
   for (const [of, to] of [
     [pid, address],
     [emptyPid, emptyAddress]
@@ -198,8 +198,8 @@ async function main(): Promise<void> {
   print('stop, ms', await timed(() => full.endMember(0, 'SIGTERM')))
   const again = performance.now()
   full.startMember(0)
-  pid = full.pid(0)
   await serving()
+  pid = full.pid(0)
   print('start until a send is answered, ms', Math.round(performance.now() - again))
   print('memory of the broker after the start, MiB', residentMb(pid))
   await full.endMember(0, 'SIGKILL')
