@@ -42,6 +42,7 @@ const TARGETS: Readonly<Record<string, string>> = {
   core: 'bare Raft cores',
   cluster: 'clusters with the job client',
   bucket: 'clusters with tiered storage',
+  scaling: 'clusters that add and drain groups',
   forks: 'restores and site failovers',
   keys: 'order by key',
   model: 'all features against the model'
