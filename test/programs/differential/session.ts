@@ -126,7 +126,8 @@ export class Session {
       ? content
       : content && Buffer.from(JSON.stringify(content))
     const command = request(RequestCode[name], header, bytes ?? null)
-    command.language = LanguageCode.JAVA
+    // A Java client gets only its earlier locks if a commit takes 500 ms, as on a slow machine.
+    command.language = name === 'LOCK_BATCH_MQ' ? LanguageCode.OTHER : LanguageCode.JAVA
     command.version = this.is5 ? Version.V5_5_0 : Version.V4_9_7
     command.serializeType = serializeType
     const address = this.run.addresses[side][to]
