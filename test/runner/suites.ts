@@ -220,7 +220,7 @@ const FAULTS: Suite[] = [
     checks: 'processes with slow disks, slow links and stalls',
     after: 'elections, timeouts',
     command: program('lastingFaults/main'),
-    needs: ['root', 'ip', 'cc'],
+    needs: ['root', 'ip', 'cc', ...JAVA],
     results: 'output',
     cores: 2,
     isIsolated: true,
