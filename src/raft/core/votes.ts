@@ -65,7 +65,8 @@ export function campaign(s: RaftState): void {
   const last = recoveryCampaign(s)
   if (last === null) {
     // Replies to the poll are no pre-votes. Votes that were already requested still count.
-    if (s.role.kind === 'preCandidate') becomeFollower(s, s.term, null)
+    // A known leader would extend each round (R-E14), and the replies would expire before the next.
+    if (s.role.kind === 'preCandidate' || s.leaderId !== null) becomeFollower(s, s.term, null)
     else if (s.role.kind === 'candidate') s.role.preVotes = null
     pollVoters(s)
     return

@@ -158,5 +158,10 @@ export const FORMER_BUGS: readonly Mutant[] = [
     'raft/core/transfer',
     'isBackingOff(s, p) && !isHung(s, s.syncMs)',
     'isBackingOff(s, p) && !isSlow'
+  ]),
+  undone('P28', 'a recovering member keeps a leader that has timed out', 'raft/core/delays', [
+    'raft/core/votes',
+    "'preCandidate' || s.leaderId !== null",
+    "'preCandidate'"
   ])
 ]

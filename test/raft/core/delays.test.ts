@@ -140,3 +140,18 @@ t.test('a member in backoff replaces a leader whose disk hangs, but not a slow o
   t.notMatch(script.run(`sync-ms n0 7900\nelapse ${2 * T}`), 'transfer')
   t.match(script.run('sync-ms n0 8000\nelapse 1'), 'transferring leadership to n1')
 })
+
+t.test('a raised election timeout delays a recovery only once', async t => {
+  const script = new Script()
+  script.run('add-nodes 3 led flush=async\nsync all\nmute n0 n1\npropose n0\nrun\nsync n2')
+  const appends: Message[] = []
+  drop(script, (_, message) => message.type === 'append' && appends.push(message) > 0)
+  script.run(`propose n0\nelapse ${T / 2}`)
+  script.run('power-loss all\nunmute n0 n1\nunmute n0 n2\nstart all\nrun')
+  // The only member that can win learns of a leader that no longer leads.
+  const node = script.cluster.node('n2')
+  node.step({ kind: 'receive', from: 'n0', message: appends.at(-1)!, entries: [] })
+  t.match(node.core, { leaderId: 'n0', recovering: true })
+  node.state!.electionTimeout.ticks = 3 * T
+  t.ok(ticksUntil(script, 'n2 is leader') <= 6 * T)
+})
