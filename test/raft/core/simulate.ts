@@ -417,6 +417,8 @@ export class Simulation {
   #restart(node: TestNode): void {
     if (node.core !== null) return
     if (this.#rates.get('damage') !== 0 && node.id === this.#damaged) this.#damageNext(node)
+    // The mark may be from a truncated entry. This disk cannot end without a header.
+    node.headless.delete(node.written.length)
     if (node.recoverNext) this.#coverage.saw('start recovering')
     this.trace.push(
       `${node.id} starts, log ${node.written.map(e => e.term).join(' ')}${node.recoverNext ? ', recovering' : ''}, faults ${[...node.bad].join(' ')}`
@@ -838,6 +840,11 @@ export class Simulation {
     const uids = new Set(this.#nodes.map(n => n.uid))
     const members = this.#cluster.configurations().flatMap(c => c.members)
     const without = [...new Set(members.filter(m => !uids.has(m.uid)).map(m => m.id))]
+    // R-D6x: a slave that has trimmed its demotion cannot prove it, so the voters wait (LMQ1059).
+    if (this.#nodes.some(n => n.core?.recovering === true))
+      for (const { id, core, state, startIndex } of this.#nodes)
+        if (core?.membership === 'learner' && state!.configurationIndex <= startIndex)
+          without.push(id)
     if (without.length === 0) return
     this.#coverage.saw('forced recovery')
     for (const node of this.#nodes) node.step({ kind: 'forceRecover', without })
