@@ -417,8 +417,6 @@ export class Simulation {
   #restart(node: TestNode): void {
     if (node.core !== null) return
     if (this.#rates.get('damage') !== 0 && node.id === this.#damaged) this.#damageNext(node)
-    // The mark may be from a truncated entry. This disk cannot end without a header.
-    node.headless.delete(node.written.length)
     if (node.recoverNext) this.#coverage.saw('start recovering')
     this.trace.push(
       `${node.id} starts, log ${node.written.map(e => e.term).join(' ')}${node.recoverNext ? ', recovering' : ''}, faults ${[...node.bad].join(' ')}`

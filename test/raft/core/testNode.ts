@@ -752,6 +752,8 @@ export class TestNode {
   }
 
   #take(write: Write): void {
+    if (write.kind === 'cut')
+      for (const index of this.headless) if (index >= write.fromIndex) this.headless.delete(index)
     if (write.kind === 'append')
       this.taken.push(...write.entries.filter(entry => entry.configuration !== null))
     else if (write.kind === 'cut' && write.forgets) {
