@@ -123,6 +123,8 @@ export class Simulation {
   #asleep: NodeId | null = null
   /** Has just called itself whole again. */
   #recovered: TestNode | null = null
+  /** Learners that LMQ1059 has named since the last election. */
+  readonly #reportedLearners = new Set<NodeId>()
   #lasting: LastingFaults | null = null
   readonly trace: string[] = []
 
@@ -230,7 +232,10 @@ export class Simulation {
       if (effect.kind === 'roleChanged') {
         this.#coverage.saw(`role ${effect.role}`)
         if (effect.role === 'leader') this.#leaderChanges++
-        if (effect.ready) this.#elected = node
+        if (effect.ready) {
+          this.#elected = node
+          this.#reportedLearners.clear()
+        }
       } else if (effect.kind === 'committed') this.#recordCommit(node)
       else if (effect.kind === 'whole') this.#recovered = node
       else if (effect.kind === 'cut' && effect.forgets) this.#coverage.saw('forgets')
@@ -243,6 +248,8 @@ export class Simulation {
         if (!effect.storage) invariants.fail(`${node.id} ends by itself: ${effect.reason}`)
       } else if (effect.kind === 'report') {
         if (effect.text.startsWith('LMQ')) this.#coverage.saw(effect.text.split(':', 1)[0]!)
+        const named = /^LMQ1059:.* -i (\S+)/.exec(effect.text)?.[1]
+        for (const id of named?.split(',') ?? []) this.#reportedLearners.add(id)
         if (effect.level === 'error' && !mayErr)
           invariants.fail(
             `quiet: ${node.id} reports an error without a fault for it: ${effect.text}`
@@ -759,7 +766,8 @@ export class Simulation {
       }
       this.#settle()
       const leader = this.#nodes.find(n => n.core?.ready === true)
-      if (leader === undefined && tick === FORCE_AFTER_TICKS) this.#force()
+      const isReported = tick > FORCE_AFTER_TICKS && this.#reportedLearners.size > 0
+      if (leader === undefined && (tick === FORCE_AFTER_TICKS || isReported)) this.#force()
       if (leader === undefined) continue
       if (tick === FORCE_AFTER_TICKS) this.#followTrim(leader)
       // Another leader may have cut it.
@@ -839,10 +847,12 @@ export class Simulation {
     const members = this.#cluster.configurations().flatMap(c => c.members)
     const without = [...new Set(members.filter(m => !uids.has(m.uid)).map(m => m.id))]
     // R-D6x: a slave that has trimmed its demotion cannot prove it, so the voters wait (LMQ1059).
-    if (this.#nodes.some(n => n.core?.recovering === true))
-      for (const { id, core, state, startIndex } of this.#nodes)
-        if (core?.membership === 'learner' && state!.configurationIndex <= startIndex)
-          without.push(id)
+    for (const id of this.#reportedLearners) {
+      const { core, state, startIndex } = this.#cluster.node(id)
+      if (core?.membership === 'learner' && state!.configurationIndex <= startIndex)
+        without.push(id)
+    }
+    this.#reportedLearners.clear()
     if (without.length === 0) return
     this.#coverage.saw('forced recovery')
     for (const node of this.#nodes) node.step({ kind: 'forceRecover', without })
