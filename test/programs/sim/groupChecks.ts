@@ -241,12 +241,28 @@ export class GroupChecks {
         seenMs = scheduler.nowMs
       }
       if (scheduler.nowMs - seenMs < UNACKNOWLEDGED_MS_MAX) continue
+      if (this.#lackIntactCopy(others)) {
+        this.counts.set('only intact copy offline', 1)
+        return
+      }
       this.group.violation(
         `nothing is acknowledged for ${UNACKNOWLEDGED_MS_MAX} ms, and all but ${machine.name} are whole`
       )
       return
     }
     this.counts.set('went on without one', 1)
+  }
+
+  /**
+   * Returns whether an entry is damaged on the leader, and the next one that all other `members`
+   * need. They cannot go on, although `trouble` omits damage in applied entries (R-D13).
+   */
+  #lackIntactCopy(members: readonly Machine[]): boolean {
+    const nodes = members.map(member => this.group.running.get(member)!.store.raft)
+    const leader = nodes.find(node => node.status().role === 'leader')
+    return (leader?.log.lost.faults ?? []).some(({ index }) =>
+      nodes.every(node => node === leader || node.status().lastIndex === index - 1)
+    )
   }
 
   /** Brokers ask about those without an end; then each is there or not, for good. */
