@@ -67,8 +67,17 @@ export function count(reader: CalculatingReader): Promise<never> {
       // Spark reports an end before its checkpoint, and the guide then demands a new checkpoint.
       if (until < offset) offset = 0
       await reader.awake()
-      for (const body of await readCounting(queue, offset, until)) reader.consumed(body)
-      offset = until
+      try {
+        for (const body of await readCounting(queue, offset, until)) reader.consumed(body)
+        offset = until
+      } catch (error) {
+        // A backup knows nothing of a later wipe, whose log had higher offsets. A batch that was
+        // planned on that log never ends, and the guide demands a new checkpoint here too.
+        if (!(error instanceof ReaderFailure && reader.environment.hasUndoneWipe)) throw error
+        if (until <= (await queue.max())) throw error
+        reader.environment.count('batch beyond the end')
+        offset = 0
+      }
       until = null
       await reader.environment.scheduler.delay(reader.random.waitMs(RETRY_MS))
     }

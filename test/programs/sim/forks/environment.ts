@@ -36,6 +36,8 @@ export class Environment {
   readonly violations: string[] = []
   /** How often each case was reached. */
   readonly counts = new Map<string, number>()
+  /** Whether a backup from before a wipe was restored. */
+  hasUndoneWipe = false
   readonly #nameServer: Machine
   #databases = 0
 

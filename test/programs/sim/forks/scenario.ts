@@ -24,6 +24,8 @@ export class Scenario {
   readonly #checker: Checker
   readonly #clients: Clients
   readonly #backups: Backup[] = []
+  /** Time of the last wipe, virtual ms; 0 without one. */
+  #wipedMs = 0
 
   constructor(environment: Environment, random: SeededRandom) {
     this.#environment = environment
@@ -154,6 +156,7 @@ export class Scenario {
     environment.step(backup === this.#backups.at(-1) ? 'restore' : 'restore of an earlier log')
     for (const machine of environment.brokers) environment.wipe(machine)
     this.#checker.restored(backup.beganMs)
+    if (backup.beganMs < this.#wipedMs) environment.hasUndoneWipe = true
     const process = environment.spawn(bootstrapMember!)
     await restoreBackup({
       platform: process.platform,
@@ -190,6 +193,7 @@ export class Scenario {
     environment.step(lacksNameServer ? 'wipe while the name server is down' : 'wipe')
     for (const machine of environment.brokers) environment.wipe(machine)
     this.#checker.forked('wipe')
+    this.#wipedMs = environment.nowMs
     if (lacksNameServer) environment.killNameServer()
     for (const machine of environment.brokers) environment.start(machine)
     await this.#workAfterFork()
