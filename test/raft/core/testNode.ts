@@ -767,6 +767,8 @@ export class TestNode {
     this.core = null
     for (const write of this.writes)
       if (write.kind === 'cut') for (const index of write.bad) this.bad.add(index)
+    // A repaired entry has its header again, even if it is damaged anew before the next start.
+    for (const index of this.headless) if (!this.bad.has(index)) this.headless.delete(index)
     this.writes = []
     this.saves = []
     this.readRequests = []
