@@ -61,8 +61,10 @@ async function restarting(
 export function count(reader: CalculatingReader): Promise<never> {
   let offset = 0
   let until: number | null = null
+  let undoneWipes = 0
   return restarting(reader, async queue => {
     for (;;) {
+      if (until === null) undoneWipes = reader.environment.undoneWipes
       until ??= await queue.max()
       // Spark reports an end before its checkpoint, and the guide then demands a new checkpoint.
       if (until < offset) offset = 0
@@ -73,7 +75,8 @@ export function count(reader: CalculatingReader): Promise<never> {
       } catch (error) {
         // A backup knows nothing of a later wipe, whose log had higher offsets. A batch that was
         // planned on that log never ends, and the guide demands a new checkpoint here too.
-        if (!(error instanceof ReaderFailure && reader.environment.hasUndoneWipe)) throw error
+        const isAtEnd = error instanceof ReaderFailure && error.message.startsWith('no message at')
+        if (!isAtEnd || reader.environment.undoneWipes === undoneWipes) throw error
         if (until <= (await queue.max())) throw error
         reader.environment.count('batch beyond the end')
         offset = 0

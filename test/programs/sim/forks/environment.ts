@@ -36,8 +36,8 @@ export class Environment {
   readonly violations: string[] = []
   /** How often each case was reached. */
   readonly counts = new Map<string, number>()
-  /** Whether a backup from before a wipe was restored. */
-  hasUndoneWipe = false
+  /** Number of restores of a backup from before a wipe. */
+  undoneWipes = 0
   readonly #nameServer: Machine
   #databases = 0
 

@@ -156,7 +156,7 @@ export class Scenario {
     environment.step(backup === this.#backups.at(-1) ? 'restore' : 'restore of an earlier log')
     for (const machine of environment.brokers) environment.wipe(machine)
     this.#checker.restored(backup.beganMs)
-    if (backup.beganMs < this.#wipedMs) environment.hasUndoneWipe = true
+    if (backup.beganMs < this.#wipedMs) environment.undoneWipes += 1
     const process = environment.spawn(bootstrapMember!)
     await restoreBackup({
       platform: process.platform,
