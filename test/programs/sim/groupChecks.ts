@@ -241,7 +241,7 @@ export class GroupChecks {
         seenMs = scheduler.nowMs
       }
       if (scheduler.nowMs - seenMs < UNACKNOWLEDGED_MS_MAX) continue
-      if (this.#lackIntactCopy(others)) {
+      if (this.#needEntryFrom(machine, others)) {
         this.counts.set('only intact copy offline', 1)
         return
       }
@@ -254,14 +254,16 @@ export class GroupChecks {
   }
 
   /**
-   * Returns whether an entry is damaged on the leader, and the next one that all other `members`
-   * need. They cannot go on, although `trouble` omits damage in applied entries (R-D13).
+   * Returns whether an entry is damaged on the leader, intact only on `offline`, and the next one
+   * that all other `members` need. `trouble` omits such damage if the entry is applied (R-D13).
    */
-  #lackIntactCopy(members: readonly Machine[]): boolean {
+  #needEntryFrom(offline: Machine, members: readonly Machine[]): boolean {
     const nodes = members.map(member => this.group.running.get(member)!.store.raft)
     const leader = nodes.find(node => node.status().role === 'leader')
-    return (leader?.log.lost.faults ?? []).some(({ index }) =>
-      nodes.every(node => node === leader || node.status().lastIndex === index - 1)
+    return (leader?.log.lost.faults ?? []).some(
+      ({ index }) =>
+        this.group.checker.hasOnlyCopy(offline, index) &&
+        nodes.every(node => node === leader || node.status().lastIndex === index - 1)
     )
   }
 

@@ -143,6 +143,14 @@ export class Checker {
     for (const member of all) member.syncedIndex = 0
   }
 
+  /** Returns whether an entry is committed, and intact on the disk of this machine and no other. */
+  hasOnlyCopy(holder: Machine, index: number): boolean {
+    if (index > this.#committed.length) return false
+    return [...this.#members.values()].every(
+      ({ machine }) => this.#holds(machine, index, false) === (machine === holder)
+    )
+  }
+
   #holds({ disk }: Machine, index: number, durable: boolean): boolean {
     const { segmentBytes, logDirectory } = this.#o
     const { position, crc, bytes } = this.#committed[index - 1]!
