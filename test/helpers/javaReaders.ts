@@ -17,6 +17,9 @@ import {
 /** A reader has seen something on which the real program fails. */
 export class ReaderFailure extends Error {}
 
+/** A pull within a planned batch has returned no message. */
+export class NoMessageFailure extends ReaderFailure {}
+
 export interface Pulled {
   readonly code: number
   readonly messages: StoredMessage[]
@@ -133,7 +136,7 @@ export async function readCounting(
       if (at >= min) throw new ReaderFailure(`${at} is rejected, but within ${min} to ${max}`)
       at = min
     } else if (code === ResponseCode.PULL_RETRY_IMMEDIATELY) throw new Error('the member lags')
-    else if (messages.length === 0) throw new ReaderFailure(`no message at ${at}`)
+    else if (messages.length === 0) throw new NoMessageFailure(`no message at ${at}`)
     for (const { queueOffset, body } of messages.slice(0, until - at)) {
       if (queueOffset !== at) throw new ReaderFailure(`${at} was due, and ${queueOffset} came`)
       bodies.push(String(body))

@@ -4,6 +4,7 @@ import { RemotingClient } from '../../../../src/remoting/index.ts'
 import {
   JavaQueue,
   litePull,
+  NoMessageFailure,
   ReaderFailure,
   readCounting,
   seek
@@ -75,7 +76,7 @@ export function count(reader: CalculatingReader): Promise<never> {
       } catch (error) {
         // A backup knows nothing of a later wipe, whose log had higher offsets. A batch that was
         // planned on that log never ends, and the guide demands a new checkpoint here too.
-        const isAtEnd = error instanceof ReaderFailure && error.message.startsWith('no message at')
+        const isAtEnd = error instanceof NoMessageFailure
         if (!isAtEnd || reader.environment.undoneWipes === undoneWipes) throw error
         if (until <= (await queue.max())) throw error
         reader.environment.count('batch beyond the end')
