@@ -45,7 +45,9 @@ const TARGETS: Readonly<Record<string, string>> = {
   scaling: 'clusters that add and drain groups',
   forks: 'restores and site failovers',
   keys: 'order by key',
-  model: 'all features against the model'
+  model: 'all features against the model',
+  'differential-5.5.1': 'the same requests to RocketMQ 5.5.1',
+  'differential-4.9.7': 'the same requests to RocketMQ 4.9.7'
 }
 
 function json<T>(path: string): T {
