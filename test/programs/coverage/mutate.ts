@@ -5,7 +5,8 @@
  *
  *   scripts/suite.sh mutation [--seed 1] [--sample 1..100] [--only ID,ID] [--seconds 60]
  *
- * `--seconds` limits the cases of one mutation, by the time that they took without it.
+ * `--seconds` limits the cases of one mutation, by the time that they took without it. By default,
+ * only a mutation with a reason has a limit: on a slow machine, a limit omits the case that kills.
  */
 import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import process from 'node:process'
@@ -23,6 +24,8 @@ const REASONS = readFileSync('docs/internals/coverage.md', 'utf8')
 /** A case has hung if it takes this long, plus a multiple of its usual time, ms. */
 const HUNG_MS = 30_000
 const HUNG_FACTOR = 3
+/** Default of `--seconds` for a mutation that is expected to survive. */
+const EXPLAINED_S = 60
 /** More characters than any module has. */
 const FAR = 1_000_000
 
@@ -33,13 +36,17 @@ const { values } = parseArgs({
     seed: { type: 'string', default: '1' },
     sample: { type: 'string', default: '1..100' },
     only: { type: 'string' },
-    seconds: { type: 'string', default: '60' }
+    seconds: { type: 'string' }
   }
 })
 const modules = modulesIn(MEASURED)
 const reports = (await measure(modules, TESTS, 2)).sort((a, b) => a.ms - b.ms)
 /** Cases that have killed a mutation, and passed without it. They run first. */
 const killers = new Map<Report, { source: string; offset: number }[]>()
+
+function hasReason({ id }: Mutation): boolean {
+  return REASONS.includes(`\`${id}\``)
+}
 
 /** Returns a rank, lowest for the case that has killed the nearest mutation of the same source. */
 function rankOf(report: Report, source: string, offset: number): number {
@@ -65,7 +72,8 @@ async function evaluate({ source, text }: Module, mutation: Mutation): Promise<[
     ({ title, reached }) => title !== '' && includes(reached[source], mutation.offset)
   )
   if (reaching.length === 0) return ['not reached', '']
-  let leftMs = Number(values.seconds) * 1000
+  const seconds = values.seconds ?? (hasReason(mutation) ? EXPLAINED_S : Number.POSITIVE_INFINITY)
+  let leftMs = Number(seconds) * 1000
   const cases = reaching.filter(({ ms }, at) => {
     leftMs -= ms
     return at === 0 || leftMs >= 0
@@ -122,7 +130,7 @@ try {
     const [verdict, detail] = await evaluate(module, mutation)
     counts[verdict] += 1
     const isDetected = verdict === 'killed' || verdict === 'timeout'
-    if (!isDetected && !REASONS.includes(`\`${id}\``)) unexplained.push(id)
+    if (!isDetected && !hasReason(mutation)) unexplained.push(id)
     const change = `"${oneLine(from)}" to "${oneLine(to)}"`
     console.log(`${id} ${verdict}: ${module.source}:${module.lineOf(offset)} ${change}; ${detail}`)
   }
