@@ -1,11 +1,13 @@
 package org.apache.rocketmq.test.base;
 
+import java.lang.reflect.Proxy;
 import java.util.HashMap;
 import java.util.Map;
 import org.apache.rocketmq.broker.BrokerController;
 import org.apache.rocketmq.client.exception.MQClientException;
 import org.apache.rocketmq.common.attribute.CQType;
 import org.apache.rocketmq.common.attribute.TopicMessageType;
+import org.apache.rocketmq.store.MessageStore;
 import org.apache.rocketmq.test.util.MQAdminTestUtils;
 
 /** Takes the place of the suite's class of this name, which starts name servers and brokers in the tests' own process. */
@@ -17,7 +19,17 @@ public class IntegrationTestBase extends RunningCluster {
         BrokerController broker = RunningCluster.createAndStartBroker(nameServer);
         broker.getBrokerOuterAPI().updateNameServerAddressList(nameServer);
         broker.getBrokerOuterAPI().start();
+        broker.setMessageStore(storeWithoutDispatchLag());
         return broker;
+    }
+
+    /** Ends the suite's waits for the consume queues at once: LedgerMQ dispatches a message before it acknowledges it. */
+    private static MessageStore storeWithoutDispatchLag() {
+        return (MessageStore) Proxy.newProxyInstance(MessageStore.class.getClassLoader(), new Class<?>[] {MessageStore.class},
+            (store, method, arguments) -> {
+                if (method.getName().equals("dispatchBehindBytes")) return 0L;
+                throw new UnsupportedOperationException("The store is in another process: " + method.getName());
+            });
     }
 
     public static void initMQAdmin(String nameServer) {
