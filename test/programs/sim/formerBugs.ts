@@ -163,5 +163,10 @@ export const FORMER_BUGS: readonly Mutant[] = [
     'raft/core/votes',
     "'preCandidate' || s.leaderId !== null",
     "'preCandidate'"
+  ]),
+  undone('P29', "a restarted member keeps its stale log's time of day", 'raft/node/entryClock', [
+    'raft/node/clocks/groupClock',
+    ' && this.#median(ownMs) !== unchangedMs',
+    ''
   ])
 ]

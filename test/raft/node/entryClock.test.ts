@@ -54,3 +54,15 @@ t.test('the time in entries', async t => {
     t.ok(last >= first + 9 && last <= first + 10, `${last - first} ms after 10 ms`)
   })
 })
+
+t.test('the time of day follows the log while two clocks disagree after a restart', async t => {
+  const clock = new HandClock()
+  const wrongMs = clock.wall - clock.monotonicMs() - 60_000
+  const group = new GroupClock(clock, () => [null, { minMs: wrongMs, maxMs: wrongMs }])
+  const time = new EntryClock(clock, group, clock.wall - 30_000)
+  t.equal(time.wallMs(), clock.wall - 30_000, 'the stale log decides at first')
+
+  time.received(clock.wall - 50)
+  clock.pass(1)
+  t.equal(time.wallMs(), clock.wall - 50, "then the leader's entries do")
+})

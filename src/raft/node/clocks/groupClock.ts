@@ -22,7 +22,7 @@ export interface ClockReading {
  * in either direction.
  *
  * A voter without a reading votes for "no change", and so does one extra vote if the number is
- * even: of two clocks that disagree, the one that did not jump wins. Until a majority has responded
+ * even: of two clocks that disagree, the one that did not jump wins. Until the clocks have decided
  * for the first time, "no change" is log time, or the earlier clock if the log is empty.
  */
 export class GroupClock {
@@ -34,6 +34,8 @@ export class GroupClock {
   #maxMs = Number.POSITIVE_INFINITY
   #nextComparisonMs = Number.NEGATIVE_INFINITY
   #hasMajorityResponded = false
+  /** A restarted member's log time is stale until it catches up, so it must not be kept. */
+  #followsLog = true
 
   constructor(clock: Clock, readings: () => readonly (ClockReading | null)[]) {
     this.#clock = clock
@@ -66,7 +68,7 @@ export class GroupClock {
   }
 
   #compare(nowMs: number, ownMs: number, logMs: number): void {
-    const unchangedMs = this.#hasMajorityResponded ? this.#median(ownMs) : logMs - nowMs
+    const unchangedMs = this.#followsLog ? logMs - nowMs : this.#median(ownMs)
     const unchanged = { minMs: unchangedMs, maxMs: unchangedMs }
     const readings = this.#readings()
     const votes = readings.map(reading =>
@@ -87,5 +89,6 @@ export class GroupClock {
     this.#nextComparisonMs = nowMs + (isUnsettled ? UNSETTLED_PERIOD_MS : PERIOD_MS)
     const responded = 1 + readings.filter(reading => reading !== null).length
     if (2 * responded > 1 + readings.length) this.#hasMajorityResponded = true
+    if (this.#hasMajorityResponded && this.#median(ownMs) !== unchangedMs) this.#followsLog = false
   }
 }
