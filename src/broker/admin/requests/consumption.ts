@@ -3,6 +3,7 @@ import {
   ConsumeStatsList,
   diffOf,
   type OffsetWrapper,
+  OWN_LANGUAGE,
   QueryConsumeTimeSpanBody,
   type QueueTimeSpan,
   type RemotingCommand,
@@ -14,6 +15,7 @@ import type { Yielder } from '../../core/largeResponses.ts'
 import { StatName } from '../../core/stats/index.ts'
 import { unfinishedOffset } from '../../metadata/groups/index.ts'
 import { shownOffset } from '../../metadata/offsets/index.ts'
+import { isStatic } from '../../metadata/staticTopics/index.ts'
 import type { AdminContext } from '../context.ts'
 import { subscriptionDataOf } from './clients.ts'
 import { topicUnknown } from './rejections.ts'
@@ -36,6 +38,7 @@ export const consumptionAdminHandlers: Handlers<AdminContext> = {
       for (const settings of topics)
         await addTopic(stats, group, settings, settings.readQueueNums, broker, yielder)
       useAliases(stats, request, broker)
+      if (request.language !== OWN_LANGUAGE) markUnreadSegments(stats, group, broker)
       return responseTo(request, {}, stats)
     })
   },
@@ -160,6 +163,20 @@ function useAliases(stats: ConsumeStats, request: RemotingCommand, { store }: Ad
     row.consumerOffset += shift
     row.pullOffset += shift
     row.brokerOffset += shift
+  }
+}
+
+/**
+ * Sets the offset to -1 in a static topic's queues that the group has no offset for. RocketMQ's
+ * tools then look at the previous segment (`MQAdminUtils.convertPhysicalConsumeStats`).
+ */
+function markUnreadSegments(stats: ConsumeStats, group: string, broker: AdminContext): void {
+  for (const [{ topic, queueId }, row] of stats.offsetTable) {
+    const settings = broker.topics.find(topic)
+    if (settings === undefined || !isStatic(settings)) continue
+    if (broker.store.tables.consumerOffset(group, topic, queueId) >= 0) continue
+    row.consumerOffset = -1
+    row.pullOffset = -1
   }
 }
 
