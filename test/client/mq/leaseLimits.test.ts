@@ -3,6 +3,13 @@
 import t, { type Test } from 'tap'
 import { connect, DeadLetter } from '../../../src/client/index.ts'
 import { RequestCode, ResponseCode, retryTopic } from '../../../src/protocol/index.ts'
+import { ENTRY_HEADER_BYTES, type Entry, EntryKind } from '../../../src/raft/index.ts'
+import {
+  decodeCommands,
+  FLAG_COMMANDS_TRAILER,
+  TRAILER_LENGTH_BYTES,
+  trailerStart
+} from '../../../src/store/tables/commandCodec.ts'
 import { smallSegments, TableClient } from '../../broker/compacted.ts'
 import { eventually, TestClient } from '../../broker/helpers.ts'
 import { Collector, startCluster, TIMEOUT_MS } from '../cluster.ts'
@@ -25,6 +32,16 @@ async function connected(t: Test) {
 
 function countOf(topic: string): number {
   return broker.store.queues.maxOffset(topic, 0)
+}
+
+function popCommandsOf({ kind, flags, bytes }: Entry): string[] {
+  const hasTrailer = kind === EntryKind.messages && (flags & FLAG_COMMANDS_TRAILER) !== 0
+  if (kind !== EntryKind.commands && !hasTrailer) return []
+  const start = hasTrailer ? trailerStart(bytes, ENTRY_HEADER_BYTES) : ENTRY_HEADER_BYTES
+  const end = bytes.length - (hasTrailer ? TRAILER_LENGTH_BYTES : 0)
+  return decodeCommands(bytes, start, end)
+    .map(({ type }) => type)
+    .filter(type => type.startsWith('pop'))
 }
 
 t.test(
@@ -173,10 +190,14 @@ t.test('outcomes share the entry of the next pop, and may be repeated', async t 
     { ...lease, offsets: [0], kind: 'DONE' },
     { ...lease, offsets: [1], kind: 'RETRY', delayMs: 5_000, reason: 'failed', positions: [1] }
   ]
-  const entries = () => broker.store.raft.status().commitIndex
-  const before = entries()
+  const { raft } = broker.store
+  const before = raft.status().commitIndex
   t.match(await pop(1, outcomes), { code: 0, extFields: { deadLetters: '00' } })
-  t.equal(entries() - before, 1)
+  // The leader also writes entries of its own, such as the placement of the new topic.
+  const [first] = (await raft.log.readEntries(before + 1, 1 << 20))
+    .map(popCommandsOf)
+    .filter(types => types.length > 0)
+  t.strictSame(first?.sort(), ['popAcks', 'popChange', 'popTake'])
   const exhausted = [{ ...lease, offsets: [2], kind: 'RETRY', failures: 1, reason: 'failed' }]
   for (const time of ['first', 'second']) {
     t.match((await pop(0, exhausted)).extFields, { deadLetters: '1' }, time)
