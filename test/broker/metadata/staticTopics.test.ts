@@ -6,7 +6,9 @@ import { FORWARDED_FROM } from '../../../src/broker/metadata/staticTopics/lateAr
 import { TransactionProducer } from '../../../src/client/index.ts'
 import { pause } from '../../../src/platform/index.ts'
 import {
+  ConsumeStats,
   decodeStoredMessages,
+  LanguageCode,
   MessageSysFlag,
   ON_BEHALF_OF,
   PullSysFlag,
@@ -193,6 +195,40 @@ t.test('offsets go on where a queue moved', async t => {
   t.match(progress, /^Offsets +__syslo__global__ +0 +5 +4 +1 /m)
   t.match(progress, /Diff Total: 1$/m, 'the group has left the old part')
   t.match(await mqadmin(t, a, 'topicStatus -t Offsets'), /^__syslo__global__ +0 +0 +5 /m)
+})
+
+t.test("RocketMQ's tools see offset -1 only in a segment that a group has not begun", async t => {
+  const { a, b } = await twoGroups(t)
+  t.testdir()
+  await mqadmin(t, a, 'updateStaticTopic -b a -t Stats -qn 1')
+  await b.topic('Plain', 1)
+  const group = { consumerGroup: 'G', queueId: 0 }
+  const old = newClient(t, a.leader())
+  await old.heartbeat('G', { Stats: {} })
+  for (const body of ['0', '1', '2']) await old.send('Stats', body)
+  await old.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, {
+    ...group,
+    topic: 'Stats',
+    commitOffset: 2
+  })
+  await mqadmin(t, a, 'remappingStaticTopic -b b -t Stats')
+  const client = newClient(t, b.leader())
+  await client.heartbeat('G', { Stats: {}, Plain: {} })
+  await client.send('Stats', '3')
+  const offsetAt = async (tool: TestClient, topic: string): Promise<number> => {
+    tool.language = LanguageCode.JAVA
+    const { body } = await tool.invoke(RequestCode.GET_CONSUME_STATS, { ...group, topic })
+    return ConsumeStats.decode(body).offsetTable[0]![1].consumerOffset
+  }
+  t.equal(await offsetAt(old, 'Stats'), 2)
+  t.equal(await offsetAt(client, 'Stats'), -1)
+  t.equal(await offsetAt(client, 'Plain'), 0, 'an ordinary topic has no previous segment')
+  await client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, {
+    ...group,
+    topic: 'Stats',
+    commitOffset: 4
+  })
+  t.equal(await offsetAt(client, 'Stats'), 1)
 })
 
 t.test("a read of an old segment counts for the client's account, and no other", async t => {
