@@ -3,15 +3,10 @@
 import t, { type Test } from 'tap'
 import { connect, DeadLetter } from '../../../src/client/index.ts'
 import { RequestCode, ResponseCode, retryTopic } from '../../../src/protocol/index.ts'
-import { ENTRY_HEADER_BYTES, type Entry, EntryKind } from '../../../src/raft/index.ts'
-import {
-  decodeCommands,
-  FLAG_COMMANDS_TRAILER,
-  TRAILER_LENGTH_BYTES,
-  trailerStart
-} from '../../../src/store/tables/commandCodec.ts'
+import type { Entry } from '../../../src/raft/index.ts'
 import { smallSegments, TableClient } from '../../broker/compacted.ts'
 import { eventually, TestClient } from '../../broker/helpers.ts'
+import { commandsOf } from '../../helpers/entryCommands.ts'
 import { Collector, startCluster, TIMEOUT_MS } from '../cluster.ts'
 import { newGate } from './fixture.ts'
 
@@ -34,12 +29,8 @@ function countOf(topic: string): number {
   return broker.store.queues.maxOffset(topic, 0)
 }
 
-function popCommandsOf({ kind, flags, bytes }: Entry): string[] {
-  const hasTrailer = kind === EntryKind.messages && (flags & FLAG_COMMANDS_TRAILER) !== 0
-  if (kind !== EntryKind.commands && !hasTrailer) return []
-  const start = hasTrailer ? trailerStart(bytes, ENTRY_HEADER_BYTES) : ENTRY_HEADER_BYTES
-  const end = bytes.length - (hasTrailer ? TRAILER_LENGTH_BYTES : 0)
-  return decodeCommands(bytes, start, end)
+function popCommandsOf(entry: Entry): string[] {
+  return commandsOf(entry)
     .map(({ type }) => type)
     .filter(type => type.startsWith('pop'))
 }

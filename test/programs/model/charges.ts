@@ -8,12 +8,11 @@ import {
 } from '../../../src/raft/index.ts'
 import { type Command, MARKERS_TOPIC } from '../../../src/store/index.ts'
 import {
-  decodeCommands,
   encodeCommand,
   FLAG_COMMANDS_TRAILER,
-  TRAILER_LENGTH_BYTES,
   trailerStart
 } from '../../../src/store/tables/commandCodec.ts'
+import { commandsOf } from '../../helpers/entryCommands.ts'
 
 const OF_CLIENTS = /^(pop|keyed|lock|unlock|light(Takes|Acks|Subscribe)|checkTransactions)/
 
@@ -30,12 +29,12 @@ export function checkCharges(
   let last = { storage: {}, accounts: 0, cluster: 0 }
   let [grown, owed] = [0, 0]
   const types = new Set<string>()
-  const count = ({ kind, flags, bytes }: Entry): void => {
+  const count = (entry: Entry): void => {
+    const { kind, flags, bytes } = entry
     if (kind !== EntryKind.messages && kind !== EntryKind.commands) return
     grown += bytes.length
     const hasTrailer = (flags & FLAG_COMMANDS_TRAILER) !== 0
-    const end = bytes.length - (hasTrailer ? TRAILER_LENGTH_BYTES : 0)
-    const messagesEnd = hasTrailer ? trailerStart(bytes, ENTRY_HEADER_BYTES) : end
+    const messagesEnd = hasTrailer ? trailerStart(bytes, ENTRY_HEADER_BYTES) : bytes.length
     let at = ENTRY_HEADER_BYTES
     while (kind === EntryKind.messages && at < messagesEnd) {
       const { topic, totalSize } = decodeStoredMessage(bytes.subarray(at))
@@ -43,7 +42,7 @@ export function checkCharges(
       if (topic !== MARKERS_TOPIC) owed += totalSize
       at += totalSize
     }
-    for (const command of decodeCommands(bytes, at, end)) {
+    for (const command of commandsOf(entry)) {
       types.add(command.type)
       if (isOfClient(command)) owed += encodeCommand(command).length
     }
