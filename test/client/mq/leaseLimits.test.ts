@@ -185,10 +185,10 @@ t.test('outcomes share the entry of the next pop, and may be repeated', async t 
   const before = raft.status().commitIndex
   t.match(await pop(1, outcomes), { code: 0, extFields: { deadLetters: '00' } })
   // The leader also writes entries of its own, such as the placement of the new topic.
-  const [first] = (await raft.log.readEntries(before + 1, 1 << 20))
-    .map(popCommandsOf)
+  const entries = (await raft.log.readEntries(before + 1, 1 << 20))
+    .map(entry => popCommandsOf(entry).sort((a, b) => a.localeCompare(b)))
     .filter(types => types.length > 0)
-  t.strictSame(first?.sort(), ['popAcks', 'popChange', 'popTake'])
+  t.strictSame(entries, [['popAcks', 'popChange', 'popTake']])
   const exhausted = [{ ...lease, offsets: [2], kind: 'RETRY', failures: 1, reason: 'failed' }]
   for (const time of ['first', 'second']) {
     t.match((await pop(0, exhausted)).extFields, { deadLetters: '1' }, time)
