@@ -12,6 +12,7 @@ import { thorough } from '../../helpers/needs.ts'
 import { RecordingLogger } from '../../helpers/recordingLogger.ts'
 import { Mortal } from '../../raft/node/killablePlatform.ts'
 import {
+  kill,
   leaderOf,
   memberSettings,
   platform,
@@ -77,21 +78,18 @@ t.test('the first send of a new leader with slow disks succeeds', thorough(), as
   const settings = await memberSettings(3, { flushDiskType: 'SYNC_FLUSH' })
   const machine = new Mortal(platform, 'boot')
   const brokers = await Promise.all(
-    settings.map(each => startBroker(t, each, { platform: machine }))
+    settings.map(each => startBroker(t, each, { platform: machine, isMortal: true }))
   )
+  t.equal((await new TestClient(t, (await leaderOf(brokers)).address).send('T', 'fast')).code, 0)
   const first = await leaderOf(brokers)
-  t.equal((await new TestClient(t, first.address).send('T', 'fast')).code, 0)
-  const next = brokers.find(broker => broker !== first)!
-  // The send needed only one follower. A transfer times out if its target has a slow sync ahead.
-  await until(() => {
-    const { members, lastIndex } = first.store.raft.status()
-    return members.every(({ matchIndex }) => matchIndex === lastIndex)
-  })
   const slowMs = APPEND_TIMEOUT_MS + 1_000
   machine.trouble = async operation =>
     operation === 'sync' ? pause(platform.clock, slowMs).then(() => null) : null
-  void first.store.raft.transferLeadership(next.store.raft.status().selfId).catch(() => {})
-  await until(() => next.store.ready, 60_000)
+  // A transfer would time out if the leader happened to append an entry just before it.
+  await kill(first)
+  const others = brokers.filter(broker => broker !== first)
+  await until(() => others.some(({ store }) => store.ready), 60_000)
+  const next = others.find(({ store }) => store.ready)!
   t.equal((await new TestClient(t, next.address).send('T', 'slow')).code, 0)
   machine.trouble = async () => null
 })
