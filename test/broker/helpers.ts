@@ -3,7 +3,13 @@ import root, { type Test } from 'tap'
 import { type Broker, LiveConfig, openBroker } from '../../src/broker/index.ts'
 import type { BrokerOptions } from '../../src/broker/open.ts'
 import { openMigration } from '../../src/migration/index.ts'
-import { type Logger, type Platform, pause, silentLogger } from '../../src/platform/index.ts'
+import {
+  type Logger,
+  type Platform,
+  pause,
+  settlesWithin,
+  silentLogger
+} from '../../src/platform/index.ts'
 import {
   decodeStoredMessages,
   HeartbeatData,
@@ -114,7 +120,7 @@ export async function startBroker(
   atNoHour()
   config.onChange(atNoHour)
   if (mortal !== null) mortals.set(broker, mortal)
-  t.teardown(() => (killed.has(broker) ? undefined : halt(broker)))
+  t.teardown(() => (killed.has(broker) ? undefined : haltInTime(broker)))
   await broker.start()
   return broker
 }
@@ -168,6 +174,23 @@ export async function halt(broker: Broker): Promise<void> {
   const stopped = broker.stop()
   void broker.stop()
   await stopped
+}
+
+/** A stop needs about ten syncs, and some tests delay each by seconds. */
+const STOP_TIMEOUT_MS = 6 * TIMEOUT_MS
+
+/** As `halt`, but rejects with the progress of a stop that hangs: tap's timeout shows none. */
+async function haltInTime(broker: Broker): Promise<void> {
+  const stopped = halt(broker)
+  if (await settlesWithin(platform.clock, STOP_TIMEOUT_MS, stopped)) return await stopped
+  const { stopReason, lastIndex, durableIndex } = broker.store.raft.status()
+  const progress = JSON.stringify({
+    connections: broker.server.connections.size,
+    raft: { stopReason, lastIndex, durableIndex },
+    checkpointIndex: broker.store.runtime().checkpointIndex,
+    resources: process.getActiveResourcesInfo()
+  })
+  throw new Error(`the broker has not stopped within ${STOP_TIMEOUT_MS} ms: ${progress}`)
 }
 
 /** Resolves when the broker takes writes and has its own topics. */
