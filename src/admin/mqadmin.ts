@@ -49,6 +49,7 @@ import * as keys from './groups/keyCommands.ts'
 import { startMonitoring } from './groups/monitorCommand.ts'
 import * as offsets from './groups/offsetCommands.ts'
 import { consumerProgress } from './groups/progressCommand.ts'
+import * as protection from './groups/protectionCommands.ts'
 import { clearSkippedMessages } from './groups/skippedCommand.ts'
 import { consumeMessage } from './messages/consumeCommand.ts'
 import { copyMessages } from './messages/copyCommand.ts'
@@ -106,6 +107,8 @@ const SECTIONS: Sections = {
     offsets.resetOffsetByTime,
     offsets.skipAccumulatedMessage,
     offsets.cloneGroupOffset,
+    protection.protectBacklog,
+    protection.releaseBacklog,
     clearSkippedMessages,
     groups.consumerConnection,
     consumerStatus,

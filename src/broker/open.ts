@@ -179,9 +179,9 @@ function storeSettings({ settings, values }: LiveConfig, options: BrokerOptions)
     diskForcePercent: settings.diskForcePercent,
     diskFullPercent: settings.diskFullPercent,
     cleanFileForcibly: settings.cleanFileForcibly,
+    protectsAllGroups: settings.protectsAllGroups,
     tieredEnds: settings.tieredEnds,
     tieredReservedMs: options.tieredReservedMs ?? settings.tieredReservedMs,
-    tieredStoreDiskFullPolicy: values.tieredStoreDiskFullPolicy,
     pullLimits: {
       memoryBytes: values.maxTransferBytesOnMessageInMemory,
       memoryCount: values.maxTransferCountOnMessageInMemory,

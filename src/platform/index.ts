@@ -26,6 +26,7 @@ export { serveText, type TextResponse } from './http/textServer.ts'
 export { listenForWebSockets } from './http/webSockets.ts'
 export { type LogFields, type Logger, silentLogger } from './logger.ts'
 export { BoundedLogger } from './logging/boundedLogger.ts'
+export { bytesText } from './logging/bytesText.ts'
 export {
   LOG_FORMATS,
   LOG_LEVELS,

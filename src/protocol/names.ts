@@ -114,6 +114,11 @@ export function isGatewayTopic(topic: string): boolean {
   return topic === GatewayTopic.MQTT || topic === GatewayTopic.JMS
 }
 
+/** Returns whether a group belongs to a tool or a gateway, whose offsets show no backlog. */
+export function isOfTool(group: string): boolean {
+  return group === GATEWAY_GROUP || BUILT_IN_GROUPS.includes(group)
+}
+
 /** Groups of RocketMQ's tools and services. No setting excludes them. */
 const systemGroups: ReadonlySet<string> = new Set([
   ...BUILT_IN_GROUPS,

@@ -2,7 +2,7 @@ import type { Logger } from '../platform/index.ts'
 import type { RaftStatus } from '../raft/index.ts'
 import type { Applied } from './applied.ts'
 import type { Meter } from './payer.ts'
-import type { Activity } from './state/activity.ts'
+import { type Activity, ALL_ACTIVE } from './state/activity.ts'
 
 /**
  * The listeners of one kind of event. If one throws, the error is only logged, because an error
@@ -45,7 +45,7 @@ export class StoreEvents {
   /** A single listener, because it is called for each message. */
   meter: Meter | null = null
   /** See `Store.setActivity`. */
-  activity: Activity | null = null
+  activity: Activity = ALL_ACTIVE
 
   constructor(logger: Logger) {
     this.applied = new Listeners(logger)

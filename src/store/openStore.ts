@@ -115,9 +115,9 @@ function persistentOf(options: StoreOptions, onInstall = (): void => {}): Persis
       diskForcePercent: options.diskForcePercent ?? 85,
       diskFullPercent: options.diskFullPercent ?? DISK_FULL_PERCENT,
       cleanFileForcibly: options.cleanFileForcibly ?? null,
+      protectsAllGroups: options.protectsAllGroups ?? false,
       tieredEnds: options.tieredEnds ?? false,
       tieredReservedMs: options.tieredReservedMs ?? Number.POSITIVE_INFINITY,
-      tieredStoreDiskFullPolicy: options.tieredStoreDiskFullPolicy ?? 'DELETE_CONSUMED',
       cleanIntervalMs: options.cleanIntervalMs ?? 10_000
     }
   }

@@ -32,7 +32,6 @@ import type { TieredStatus, TieredStore } from './retention/tieredService.ts'
 import { Trimmer } from './retention/trimmer.ts'
 import { lossesOfTopic } from './retention/unconsumed.ts'
 import { WriteOffs } from './retention/writeOffs.ts'
-import { ALL_ACTIVE } from './state/activity.ts'
 import { StoreClock } from './storeClock.ts'
 import type { StoreParts } from './storeParts.ts'
 import { encodeCommand } from './tables/commandCodec.ts'
@@ -250,11 +249,13 @@ export class OpenedStore implements StateMachine {
             : Promise.reject(failureOf('notLeader', this.node.leaderId)),
         saveState: path => this.saveState(path)
       }) ?? null
+    const activity = () => events.activity
     this.writeOffs = new WriteOffs({
       ...shared,
       lookups,
       checkpoints,
       storeClock: this.storeClock,
+      activity,
       tiered: this.#tiered
     })
     const hasBucket = this.#tiered !== null
@@ -266,7 +267,7 @@ export class OpenedStore implements StateMachine {
         hasBucket,
         verifier: this.#tiered?.verifier ?? null,
         trimmer: this.#trimmer,
-        activity: () => events.activity ?? ALL_ACTIVE,
+        activity,
         pinned: events.pinned.emit
       },
       parts.retention

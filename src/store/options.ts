@@ -2,7 +2,6 @@ import type { Logger, Platform } from '../platform/index.ts'
 import type { ProposalSource, RaftNode, RaftOptions, StateMachine } from '../raft/index.ts'
 import type { KeyValueStore } from './database/keyValueStore.ts'
 import type { PullLimits } from './read/pull.ts'
-import type { WhenDiskFull } from './retention/diskPolicy.ts'
 import type { OpenTieredStore } from './retention/tieredService.ts'
 
 /**
@@ -34,14 +33,14 @@ export interface StoreOptions {
   diskFullPercent?: number
   /** [cleanFileForciblyEnable] Default null: not set. */
   cleanFileForcibly?: boolean | null
+  /** [protectUnconsumedMessages] Default false. */
+  protectsAllGroups?: boolean
   /** [objectStoreBucket] Default: this member has no bucket. */
   openTieredStore?: OpenTieredStore | undefined
   /** [objectStoreBucket=none] Default false. */
   tieredEnds?: boolean
   /** [tieredStoreFileReservedTime] Default: no limit. */
   tieredReservedMs?: number
-  /** [tieredStoreDiskFullPolicy] Default DELETE_CONSUMED. */
-  tieredStoreDiskFullPolicy?: WhenDiskFull
   /** [cleanResourceInterval] Default 10 000. */
   cleanIntervalMs?: number
   /**
@@ -84,9 +83,9 @@ export type StoreSettings = Pick<
   | 'diskForcePercent'
   | 'diskFullPercent'
   | 'cleanFileForcibly'
+  | 'protectsAllGroups'
   | 'tieredEnds'
   | 'tieredReservedMs'
-  | 'tieredStoreDiskFullPolicy'
   | 'pullLimits'
 > & {
   /** Whether `reserve.time` expires no further messages. */

@@ -28,7 +28,6 @@ import type { StateIntegrity } from './repair/stateIntegrity.ts'
 import type { DiskUsageView } from './retention/diskUsage.ts'
 import type { Loss, Losses } from './retention/losses.ts'
 import type { Retention } from './retention/retention.ts'
-import type { ReaderOf } from './retention/unconsumed.ts'
 import type { Activity } from './state/activity.ts'
 import type { CommandResult } from './state/types.ts'
 import type { StoreClock } from './storeClock.ts'
@@ -147,12 +146,14 @@ export class WritableStore {
   }
 
   /** Sets the source of the groups' activity. Without one, every group counts as active. */
-  setActivity(activity: Activity | null): void {
+  setActivity(activity: Activity): void {
     this.#host.events.activity = activity
   }
 
-  /** The state of retention. `backlogs` is current only on the leader. */
-  get retention(): Readonly<Pick<Retention, 'backlogs' | 'absenceMs'>> {
+  /** The state of retention. */
+  get retention(): Readonly<
+    Pick<Retention, 'backlogs' | 'absenceMs' | 'mayRejectSends' | 'undeletable'>
+  > {
     return this.#current.retention
   }
 
@@ -377,14 +378,6 @@ export class WritableStore {
   /** Returns the unconsumed messages that would be deleted with the topic. */
   lossesOfTopic(topic: string): Loss[] {
     return this.#current.lossesOfTopic(topic)
-  }
-
-  /**
-   * Resolves to the position from which the log must be kept for each reader, so that it loses no
-   * unexpired message that it has not consumed.
-   */
-  firstUnconsumed(readerOf: ReaderOf): Promise<Map<string, number>> {
-    return this.#current.retention.firstUnconsumed(readerOf)
   }
 
   /**

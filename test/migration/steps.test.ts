@@ -58,7 +58,7 @@ t.test('the check writes the files of a group, and changes nothing', async t => 
   t.notOk(group.leader.asked.includes(RequestCode.UPDATE_BROKER_CONFIG))
 })
 
-t.test("the new group does not inherit RocketMQ's deletion of unconsumed messages", async t => {
+t.test("the new group does not inherit RocketMQ's expiry of backlogs and dead letters", async t => {
   const master = await RocketMqMaster.start(t, 'master-4.9.7.tgz')
   const check = async (isForcible: boolean, count: number) => {
     master.settings.set('cleanFileForciblyEnable', String(isForcible))
@@ -70,7 +70,6 @@ t.test("the new group does not inherit RocketMQ's deletion of unconsumed message
   }
   const stock = await check(true, 8)
   t.notMatch(stock.file, /cleanFileForciblyEnable|maxTransferCountOnMessageInDisk/)
-  t.match(stock.text, /WARNING: RocketMQ has cleanFileForciblyEnable=true/)
   const chosen = await check(false, 16)
   t.match(chosen.file, 'cleanFileForciblyEnable=false')
   t.match(chosen.file, 'maxTransferCountOnMessageInDisk=16')

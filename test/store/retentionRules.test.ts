@@ -9,6 +9,7 @@ import {
   type RetentionHost,
   type RetentionSettings
 } from '../../src/store/retention/retention.ts'
+import { ALL_ACTIVE } from '../../src/store/state/activity.ts'
 import type { Command } from '../../src/store/tables/commands.ts'
 import { createTables } from '../../src/store/tables/tables.ts'
 import { idle } from '../helpers/diskTrace.ts'
@@ -77,6 +78,7 @@ function leader(more: Partial<Facts>) {
     node: () => node,
     queues: { queueIds: () => [] },
     readable: { topics: () => [] },
+    activity: () => ALL_ACTIVE,
     lookups: {
       storeTimeFrom: async (index: number) => index - 1,
       lastMessages: { firstPosition: () => facts.pinned }

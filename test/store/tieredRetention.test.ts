@@ -25,12 +25,17 @@ function retentionWith(verdict: TrimVerdict | null, settings: Partial<TieredSett
   const host = {
     logger,
     verifier: verdict && { verify: async () => verdict },
-    tables: { tiered, trim: { position: 0 }, keptFrom: () => 0 },
+    tables: Object.create(createTables('boot'), {
+      tiered: { value: tiered },
+      keptFrom: { value: () => 0 }
+    }),
+    readable: { topics: () => [] },
+    activity: () => ALL_ACTIVE,
     losses: { execute: async (command: Command) => ({ changed: commands.push(command) === 1 }) }
   }
   const retention = new TieredRetention(host as unknown as TieredRetentionHost, {
     tieredReservedMs: NONE,
-    tieredStoreDiskFullPolicy: 'DELETE_CONSUMED',
+    protectsAllGroups: false,
     tieredEnds: false,
     cleanFileForcibly: null,
     ...settings
@@ -43,7 +48,7 @@ const verdict = (intactUntil: number, lostFrom: number, isStalled: boolean): Tri
   lostFrom,
   isStalled
 })
-const ANY = { tieredStoreDiskFullPolicy: 'DELETE_ANY' } as const
+const KEEP = { cleanFileForcibly: false }
 
 /** The verdict, whether the disks are full, settings, the log's new start, whether it is blocked. */
 const CASES: [string, TrimVerdict | null, boolean, Partial<TieredSettings>, number, boolean][] = [
@@ -52,9 +57,9 @@ const CASES: [string, TrimVerdict | null, boolean, Partial<TieredSettings>, numb
   ['a full disk waits for a working bucket', verdict(0, NONE, false), true, {}, 0, false],
   ['a full disk does not wait for a stalled one', verdict(0, 100, true), true, {}, 100, false],
   ['nor for a member without a bucket', null, true, {}, 200, false],
-  ['a segment that the bucket has lost stays', verdict(0, 0, true), true, {}, 0, true],
-  ['also with DELETE_ANY, if it can be uploaded', verdict(0, 0, false), true, ANY, 0, true],
-  ['otherwise DELETE_ANY deletes it', verdict(0, 0, true), true, ANY, 100, false]
+  ['a segment that the bucket has lost may be kept', verdict(0, 0, true), true, KEEP, 0, true],
+  ['it always stays if it can be uploaded', verdict(0, 0, false), true, {}, 0, true],
+  ['otherwise a full disk deletes it', verdict(0, 0, true), true, {}, 100, false]
 ]
 for (const [title, found, isUrgent, settings, start, isBlocked] of CASES)
   t.test(`local deletion: ${title}`, async t => {
@@ -115,6 +120,7 @@ async function expiredUntil(more: Partial<Bucket>): Promise<number> {
       values: (room: string) => values.values(room),
       collect: (hook: string) => (hook === 'oldestReadable' ? [bucket.pinned] : []),
       offsets: new Map(),
+      groups: new Map(),
       light: { all: () => [] }
     },
     readable: { topics: () => [] },

@@ -5,10 +5,11 @@ import { newTopic } from '../../src/broker/metadata/topics/index.ts'
 import { popRetryTopics } from '../../src/protocol/index.ts'
 import {
   type CountingHost,
-  firstUnconsumed,
   lossesOfTopic,
-  lossesOfTrim
+  lossesOfTrim,
+  owedBacklogs
 } from '../../src/store/retention/unconsumed.ts'
+import { ALL_ACTIVE } from '../../src/store/state/activity.ts'
 import { createTables } from '../../src/store/tables/tables.ts'
 
 const MESSAGES = 4
@@ -37,7 +38,14 @@ function hostWith(groups: Record<string, number>): CountingHost {
     offsetAt: async (_queue: unknown, position: number) => position,
     unitOf: async (_queue: unknown, offset: number) => ({ physicalOffset: offset })
   }
-  return { tables, readable, lookups } as unknown as CountingHost
+  return { tables, readable, lookups, activity: () => ALL_ACTIVE } as unknown as CountingHost
+}
+
+/** Resolves to the topic, group and position of each backlog. */
+async function backlogsOf(host: CountingHost) {
+  const settings = { cleanFileForcibly: null, protectsAllGroups: true }
+  const owed = await owedBacklogs(host, settings, { from: 0, before: MESSAGES, byWallClock: false })
+  return owed.map(({ topic, group, position }) => [topic, group, position])
 }
 
 /** Returns the loss of those messages in [from, to) that a group has not consumed. */
@@ -77,11 +85,11 @@ for (const groups of [
         }
     t.strictSame(found, expected)
     t.strictSame(lossesOfTopic(host, 'T'), lost('command', 'T', groups, 0, MESSAGES))
-    const firsts = await firstUnconsumed(host, topic => topic)
-    t.strictSame(
-      Object.fromEntries(firsts),
-      groups.b < MESSAGES ? { T: 1, Unread: 0 } : { Unread: 0 }
-    )
+    const behind = [
+      ['T', 'b', 1],
+      ['T', 'a', 3]
+    ]
+    t.strictSame(await backlogsOf(host), groups.b < MESSAGES ? behind : [])
   })
 
 t.test('a POP retry topic belongs to its group before that has read it', async t => {
@@ -90,5 +98,8 @@ t.test('a POP retry topic belongs to its group before that has read it', async t
   for (const topicName of names)
     host.tables.apply({ type: 'putTopic', topic: newTopic(topicName, 1) }, 0, 0, 0)
   Object.assign(host.readable, { topics: () => names })
-  t.strictSame([...(await firstUnconsumed(host, (_topic, group) => group))], [['a', 0]])
+  t.strictSame(
+    await backlogsOf(host),
+    names.map(name => [name, 'a', 0])
+  )
 })

@@ -54,8 +54,9 @@ async function loseFiles(fixture: Fixture, part: string): Promise<WritableStore>
   return fixture.storeOf(follower)
 }
 
-t.test('a trim waits for the bucket, and a full disk costs no unconsumed message', t =>
+t.test('a trim waits for the bucket, and a full disk costs no protected message', t =>
   onCluster(t, {}, async fixture => {
+    fixture.leader.config.update([['protectUnconsumedMessages', 'true']])
     const count = await outage(fixture)
     const { position } = fixture.store.tables.trim
     t.equal(await fixture.store.cleanExpired(), false)
@@ -66,7 +67,8 @@ t.test('a trim waits for the bucket, and a full disk costs no unconsumed message
       return 'tieredBacklogFillsDisk' in found && 'tieredUploadLag' in found
     })
     t.match(await fixture.conditions(), {
-      tieredBacklogFillsDisk: /unconsumed messages of T \(G\)/,
+      tieredBacklogFillsDisk: /protected backlog of T \(G\)/,
+      backlogFillsDisk: /^T \(G\): /,
       tieredUploadLag: /connection refused/
     })
     t.equal(fixture.store.tables.trim.position, position)

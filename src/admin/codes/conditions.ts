@@ -47,14 +47,14 @@ export const conditionsCodes: LogCodes = {
     summary:
       'Segments that are not uploaded to tiered storage fill the disks, so sends will be rejected (`tieredBacklogFillsDisk`).',
     remedy:
-      'Repair the uploads now. Alternatively, start the consumer groups in the details, enlarge the disks, or change `tieredStoreDiskFullPolicy`.'
+      'Repair the uploads now. Alternatively, enlarge the disks, start the consumer groups in the details, or run `mqadmin releaseBacklog` for them.'
   },
   LMQ4008: {
     level: 'warn',
     summary:
       'Messages were deleted to free disk space before they were uploaded to tiered storage (`tieredGap`).',
     remedy:
-      'The gap is permanent. Provide disk capacity for longer outages, or set `tieredStoreDiskFullPolicy=REJECT_SENDS`.'
+      'The gap is permanent. Provide disk capacity for longer outages, or set `cleanFileForciblyEnable=false`.'
   },
   LMQ4009: {
     level: 'warn',
@@ -348,13 +348,14 @@ export const conditionsCodes: LogCodes = {
     summary:
       "A consumer group's backlog has outlived the retention time, or spans half of the disks (`backlogHoldsLog`).",
     remedy:
-      'Start or speed up the group in the details, or release its stuck key. If it is no longer used, run `mqadmin deleteSubGroup -r true`.'
+      'Start or speed up the group in the details, or release its stuck key. If it no longer needs the topic, run `mqadmin releaseBacklog`.'
   },
   LMQ4091: {
     level: 'error',
-    summary: 'Unconsumed messages fill the disks, so sends will be rejected (`backlogFillsDisk`).',
+    summary:
+      'The backlog of a protected consumer group fills the disks, so sends will be rejected (`backlogFillsDisk`).',
     remedy:
-      'Let the group in the details consume, or enlarge the disks. To give the messages up, run `mqadmin skipAccumulatedMessage`, or shorten `fileReservedTime`.'
+      'Let the group in the details consume, or enlarge the disks. To give up the oldest messages of a topic, run `mqadmin releaseBacklog -g GROUP -t TOPIC`.'
   },
   LMQ4092: {
     level: 'warn',
@@ -362,5 +363,11 @@ export const conditionsCodes: LogCodes = {
       'Unresolved dead letters and abandoned transactions have nearly reached their limit (`deadLettersNearLimit`).',
     remedy:
       'Resend or discard them, or raise `maxDeadLetterBytes`. Beyond it, retention deletes the oldest ones of the largest owners.'
+  },
+  LMQ4093: {
+    level: 'error',
+    summary: "Full disks will delete a consumer group's backlog (`backlogAtRisk`).",
+    remedy:
+      'Let the group in the details consume, or enlarge the disks. To reject sends instead, run `mqadmin protectBacklog -g GROUP`. To accept the loss, run `mqadmin releaseBacklog -g GROUP -t TOPIC`.'
   }
 }

@@ -200,14 +200,14 @@ export const storeCodes: LogCodes = {
     summary:
       'The disks are full, and a segment is deleted although its objects in the bucket are lost.',
     remedy:
-      'Restore the objects from a version or copy of the bucket, or the messages are lost. Repair the uploads, or change `tieredStoreDiskFullPolicy`.'
+      'Restore the objects from a version or copy of the bucket, or the messages are lost. Repair the uploads, or set `cleanFileForciblyEnable=false`.'
   },
   LMQ2036: {
     level: 'warn',
     summary:
       'The disks are full, and segments are deleted before their upload, which leaves a gap in tiered storage.',
     remedy:
-      'Repair the uploads. Provide disk capacity for longer outages, or set `tieredStoreDiskFullPolicy=REJECT_SENDS`.'
+      'Repair the uploads. Provide disk capacity for longer outages, or set `cleanFileForciblyEnable=false`.'
   },
   LMQ2040: {
     level: 'warn',
@@ -219,7 +219,7 @@ export const storeCodes: LogCodes = {
     level: 'warn',
     summary: 'The disks were full, so messages were deleted before their upload to tiered storage.',
     remedy:
-      'Repair the uploads. Provide disk capacity for longer outages, or set `tieredStoreDiskFullPolicy=REJECT_SENDS`.'
+      'Repair the uploads. Provide disk capacity for longer outages, or set `cleanFileForciblyEnable=false`.'
   },
   LMQ2042: {
     level: 'warn',

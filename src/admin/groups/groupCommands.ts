@@ -118,7 +118,7 @@ export const deleteSubGroup = command({
 })
 
 /** Whether a broker has the group or its offsets, which outlive its settings. */
-async function hasGroupState(
+export async function hasGroupState(
   { admin }: CommandContext,
   address: string,
   group: string

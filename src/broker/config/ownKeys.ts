@@ -250,9 +250,9 @@ export const ownKeys = {
     3_600_000
   ),
   protectUnconsumedMessages: booleanKey(
-    true,
+    false,
     'now',
-    'With access control: reject the sends of an account before they make a full disk delete unconsumed messages of another (docs/operating/quotas.md).'
+    'Protect all consumer groups: full disks reject sends instead of deleting their backlogs (docs/operating/raft.md#protect-a-consumer-group).'
   ),
   maxCompactedBytes: longKey(
     0,

@@ -77,6 +77,8 @@ export interface Settings {
   readonly diskMaxUsedRatio: number
   /** null unless `cleanFileForciblyEnable` is set. */
   readonly cleanFileForcibly: boolean | null
+  /** Whether consumer groups are protected unless their attribute says otherwise. */
+  readonly protectsAllGroups: boolean
   /** Disk usage from which the oldest segments are deleted at any age, per cent. */
   readonly diskForcePercent: number
   /** Disk usage from which sends are rejected, per cent. */
@@ -334,9 +336,13 @@ export function compileSettings(values: ConfigValues, platform: Platform): Setti
     tieredReservedMs: values.tieredStoreFileReservedTime * MS_PER_HOUR || Number.POSITIVE_INFINITY,
     diskMaxUsedRatio: Math.min(95, Math.max(10, values.diskMaxUsedSpaceRatio)) / 100,
     cleanFileForcibly:
-      values.cleanFileForciblyEnable === ''
-        ? null
-        : /^true\s*$/i.test(values.cleanFileForciblyEnable),
+      values.tieredStoreDiskFullPolicy === 'REJECT_SENDS'
+        ? false
+        : values.cleanFileForciblyEnable === ''
+          ? null
+          : /^true\s*$/i.test(values.cleanFileForciblyEnable),
+    protectsAllGroups:
+      values.protectUnconsumedMessages || values.tieredStoreDiskFullPolicy === 'DELETE_CONSUMED',
     diskForcePercent: Math.min(98, Math.max(30, values.diskSpaceCleanForciblyRatio)),
     diskFullPercent: Math.min(99, Math.max(35, values.diskSpaceWarningLevelRatio)),
     delayLevelsMs: delayLevelsMs ?? [],

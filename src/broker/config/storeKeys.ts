@@ -59,7 +59,7 @@ export const storeKeys = {
   cleanFileForciblyEnable: stringKey(
     '',
     'now',
-    'Which unexpired segments a nearly full disk loses. Empty: consumed ones; false: none; true: any, and unfinished work expires like all messages, as in RocketMQ.'
+    'Empty: a full disk deletes the oldest segments. false: it deletes only expired ones, and rejects sends. true: like empty, and dead letters and unprotected backlogs also expire like all messages, as in RocketMQ.'
   ),
   maxMessageSize: intKey(4_194_304, 'now', 'Largest body, bytes.', 1, 16_000_000),
   maxTransferBytesOnMessageInMemory: intKey(

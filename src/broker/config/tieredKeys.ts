@@ -30,9 +30,9 @@ export const tieredKeys = {
   ),
   tieredStoreDiskFullPolicy: enumKey(
     ['DELETE_CONSUMED', 'REJECT_SENDS', 'DELETE_ANY'],
-    'DELETE_CONSUMED',
+    'DELETE_ANY',
     'now',
-    'Which unexpired segments may be deleted from full disks although no bucket has them: consumed ones, none, or any. See also cleanFileForciblyEnable.'
+    'DELETE_CONSUMED is the same as protectUnconsumedMessages=true, and REJECT_SENDS as cleanFileForciblyEnable=false.'
   ),
   objectStoreEncryption: stringKey(
     '',

@@ -5,7 +5,7 @@ import {
   type SubscriptionGroupConfig,
   subscribeQueues
 } from '../../client/index.ts'
-import { GroupRetryPolicy } from '../../protocol/index.ts'
+import { GroupRetryPolicy, isProtecting, PROTECTED_ATTRIBUTE } from '../../protocol/index.ts'
 import {
   type Action,
   action,
@@ -45,7 +45,12 @@ const groupFields = z.object({
   retries: countField('Retries', 0, RETRIES_MAX, 'After these, a message is dead-lettered').default(
     16
   ),
-  retryQueues: countField('Retry queues', 0, RETRY_QUEUES_MAX).default(1)
+  retryQueues: countField('Retry queues', 0, RETRY_QUEUES_MAX).default(1),
+  isProtected: labelled(
+    z.boolean(),
+    'Protected',
+    'Full disks reject all sends instead of deleting the backlog of this group'
+  ).default(false)
 })
 type Settings = Omit<z.output<typeof groupFields>, 'group' | 'place'>
 
@@ -60,7 +65,8 @@ const [createGroup, changeGroup] = settingsActions<Settings, LocatedGroup>({
     mayBroadcast: 'May broadcast',
     inOrder: 'In order',
     retries: 'Retries',
-    retryQueues: 'Retry queues'
+    retryQueues: 'Retry queues',
+    isProtected: 'Protected'
   },
   find: groupConfigs,
   settingsOf: ({ config }) => settingsOf(config),
@@ -77,7 +83,8 @@ function settingsOf(config: SubscriptionGroupConfig): Settings {
     mayBroadcast: config.consumeBroadcastEnable,
     inOrder: config.consumeMessageOrderly,
     retries: config.retryMaxTimes,
-    retryQueues: config.retryQueueNums
+    retryQueues: config.retryQueueNums,
+    isProtected: isProtecting(config.attributes.get(PROTECTED_ATTRIBUTE))
   }
 }
 
@@ -87,6 +94,8 @@ function updateCommand(
   settings: Settings,
   kept: SubscriptionGroupConfig | undefined
 ): CommandLine {
+  const { isProtected } = settings
+  const wasProtected = isProtecting(kept?.attributes.get(PROTECTED_ATTRIBUTE))
   return commandLine(groupCommands.updateSubGroup, {
     ...at,
     groupName,
@@ -95,6 +104,7 @@ function updateCommand(
     consumeMessageOrderly: settings.inOrder,
     retryMaxTimes: settings.retries,
     retryQueueNums: settings.retryQueues,
+    attributes: isProtected === wasProtected ? undefined : `+${PROTECTED_ATTRIBUTE}=${isProtected}`,
     // The command resets any setting that is not passed.
     consumeFromMinEnable: kept?.consumeFromMinEnable,
     brokerId: kept?.brokerId,

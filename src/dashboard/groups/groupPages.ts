@@ -276,7 +276,8 @@ ${table(
     { title: 'May broadcast', of: ({ mayBroadcast }) => yesOrNo(mayBroadcast, view) },
     { title: 'In order', of: ({ isOrderly }) => yesOrNo(isOrderly, view) },
     { title: 'Default retry limit', of: ({ retriesMax }) => number(retriesMax), isNumber: true },
-    { title: 'Retry queues', of: ({ retryQueues }) => number(retryQueues), isNumber: true }
+    { title: 'Retry queues', of: ({ retryQueues }) => number(retryQueues), isNumber: true },
+    { title: 'Protected', of: ({ isProtected }) => yesOrNo(isProtected, view) }
   ],
   group.places,
   'No settings: the group was never created.'

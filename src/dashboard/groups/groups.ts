@@ -7,7 +7,14 @@ import {
   isRejection,
   type SubscriptionGroupConfig
 } from '../../client/index.ts'
-import { diffOf, isGroupTopic, isSystemGroup, ResponseCode } from '../../protocol/index.ts'
+import {
+  diffOf,
+  isGroupTopic,
+  isProtecting,
+  isSystemGroup,
+  PROTECTED_ATTRIBUTE,
+  ResponseCode
+} from '../../protocol/index.ts'
 import { softwareOf, versionOf } from '../clients/software.ts'
 import { NotFoundError } from '../errors.ts'
 import { matchesSearch, type PageQuery, paginate, type TablePage } from '../page.ts'
@@ -193,7 +200,8 @@ const groupLocation = z.object({
   mayBroadcast: z.boolean(),
   isOrderly: z.boolean(),
   retriesMax: z.int(),
-  retryQueues: z.int()
+  retryQueues: z.int(),
+  isProtected: z.boolean().describe('by its attribute; `protectUnconsumedMessages` is not shown')
 })
 
 export const groupResponse = z.object({
@@ -310,7 +318,8 @@ export async function loadGroup(
       mayBroadcast: config.consumeBroadcastEnable,
       isOrderly: config.consumeMessageOrderly,
       retriesMax: config.retryMaxTimes,
-      retryQueues: config.retryQueueNums
+      retryQueues: config.retryQueueNums,
+      isProtected: isProtecting(config.attributes.get(PROTECTED_ATTRIBUTE))
     })),
     queues,
     keyed,

@@ -49,6 +49,9 @@ export const CHINESE_STATES = {
   'Resent at {0}.': '已于 {0} 重发。',
   'Or excluded by a filter: no registered member reports one.':
     '也可能已被过滤：没有在线的消费者，无法得知过滤条件。',
+  Protected: '保护积压',
+  'Full disks reject all sends instead of deleting the backlog of this group':
+    '磁盘写满时拒绝所有发送，而不删除该消费者组的积压消息',
   'Retries and dead letters could not all be searched.': '未能搜索全部重试消息和死信消息。',
   '{0} further groups are not shown.': '另有 {0} 个消费组未显示。',
   'A group that began later, or skipped its backlog, counts as having consumed it.':

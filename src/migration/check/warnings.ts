@@ -28,10 +28,6 @@ export function settingWarnings(settings: ReadonlyMap<string, string>): string[]
     warnings.push(
       'RocketMQ has flushDiskType=ASYNC_FLUSH. The new group syncs its disks before it acknowledges a send, unless you add that line'
     )
-  if (settings.get('cleanFileForciblyEnable') === 'true')
-    warnings.push(
-      'RocketMQ has cleanFileForciblyEnable=true. On full disks, the new group rejects sends instead of deleting unconsumed messages, unless you add that line'
-    )
   if (
     settings.get('brokerRole') === 'SYNC_MASTER' &&
     !isLedger(settings) &&

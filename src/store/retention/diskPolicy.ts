@@ -1,21 +1,23 @@
-import { type CountingHost, firstUnresolved } from './unconsumed.ts'
-
-/** Which unexpired segments may be deleted from a full disk although no bucket has them. */
-export type WhenDiskFull = 'DELETE_CONSUMED' | 'REJECT_SENDS' | 'DELETE_ANY'
+import {
+  isOfTool,
+  isProtecting,
+  PROTECTED_ATTRIBUTE,
+  poppedTopicOf,
+  RELEASED_ATTRIBUTE,
+  releasedTopics
+} from '../../protocol/index.ts'
+import type { Tables } from '../tables/tables.ts'
 
 export interface PolicySettings {
-  /** null unless the operator has set it. With true, unfinished work holds nothing. */
+  /**
+   * null unless the operator has set it. With false, no unexpired segment is deleted. With true,
+   * only protected groups keep expired ones.
+   */
   cleanFileForcibly: boolean | null
-  tieredStoreDiskFullPolicy: WhenDiskFull
+  /** Whether groups are protected unless their attribute says otherwise. */
+  protectsAllGroups: boolean
   /** Whether the log is the copy of a RocketMQ master, whose queues must not differ. */
   suspendsTimeToLive?: boolean
-}
-
-/** Returns the policy, which is the same with and without tiered storage. */
-export function diskPolicy(settings: PolicySettings): WhenDiskFull {
-  const { cleanFileForcibly, tieredStoreDiskFullPolicy: policy } = settings
-  if (cleanFileForcibly === false || policy === 'REJECT_SENDS') return 'REJECT_SENDS'
-  return cleanFileForcibly === true ? 'DELETE_ANY' : policy
 }
 
 /** Returns whether backlogs, dead letters and abandoned transactions outlive retention. */
@@ -23,12 +25,31 @@ export function keepsUnfinished(settings: PolicySettings): boolean {
   return settings.cleanFileForcibly !== true && settings.suspendsTimeToLive !== true
 }
 
-/** Resolves to the first local position that the settings pin; infinite if there is none. */
-export async function pinnedByPolicy(
-  host: CountingHost,
-  settings: PolicySettings
-): Promise<number> {
-  const { tiered, trim } = host.tables
-  if (tiered.isOn || !keepsUnfinished(settings)) return Number.POSITIVE_INFINITY
-  return await firstUnresolved(host, trim.position)
+/**
+ * Returns the operator's decision about a group's backlog in a topic; null if there is none. It
+ * depends only on the log and the settings, so it is the same during a stop and at the next leader.
+ */
+export function protectionOf(
+  tables: Tables,
+  settings: PolicySettings,
+  topic: string,
+  group: string
+): 'protected' | 'released' | null {
+  const attributes = attributesOf(tables, group)
+  const released = releasedTopics(attributes[RELEASED_ATTRIBUTE])
+  if (released.includes(topic) || released.includes(poppedTopicOf(topic, group))) return 'released'
+  const byDefault = settings.protectsAllGroups && !isOfTool(group)
+  return isProtecting(attributes[PROTECTED_ATTRIBUTE], byDefault) ? 'protected' : null
+}
+
+/** Returns whether any group is protected. Visits all groups. */
+export function hasProtectedGroups(tables: Tables, settings: PolicySettings): boolean {
+  if (settings.protectsAllGroups) return true
+  for (const group of tables.groups.keys())
+    if (isProtecting(attributesOf(tables, group)[PROTECTED_ATTRIBUTE])) return true
+  return false
+}
+
+export function attributesOf(tables: Tables, group: string): Record<string, string | undefined> {
+  return (tables.groups.get(group)?.['attributes'] ?? {}) as Record<string, string>
 }

@@ -52,6 +52,8 @@ export interface DiskUsageView {
    * infinite if that is unknown.
    */
   readonly logCapacityBytes: number
+  /** Free bytes of the disk. */
+  readonly freeBytes: number
   /** Disk usage in percent, rounded up as in RocketMQ. */
   readonly usedPercent: number
   /** Files that can still be created; infinite if the file system has no such limit. */
@@ -75,6 +77,7 @@ export interface DiskUsageView {
 
 export class DiskUsage implements DiskUsageView {
   logCapacityBytes = Number.POSITIVE_INFINITY
+  freeBytes = 0
   usedPercent = 0
   freeInodes = Number.POSITIVE_INFINITY
   isFull = false
@@ -100,6 +103,12 @@ export class DiskUsage implements DiskUsageView {
   constructor(host: DiskUsageHost, settings: DiskUsageSettings) {
     this.#host = host
     this.#settings = settings
+  }
+
+  /** Bytes between the size at which the log is trimmed and that at which sends are rejected. */
+  get marginBytes(): number {
+    const { diskForcePercent, diskFullPercent } = this.#settings
+    return (this.#totalBytes * Math.max(0, diskFullPercent - diskForcePercent)) / 100
   }
 
   get capacityBytes(): number {
@@ -129,7 +138,7 @@ export class DiskUsage implements DiskUsageView {
    */
   get mustTrimAtOnce(): boolean {
     const { diskForcePercent, diskFullPercent } = this.#settings
-    return this.#isLowOnSpace && this.usedPercent > (3 * diskForcePercent + diskFullPercent) / 4
+    return this.isLowOnSpace && this.usedPercent > (3 * diskForcePercent + diskFullPercent) / 4
   }
 
   /**
@@ -143,7 +152,7 @@ export class DiskUsage implements DiskUsageView {
     return majorityValue(node.status(), own, ({ active, trimTo }) => (active ? trimTo : 0))
   }
 
-  get #isLowOnSpace(): boolean {
+  get isLowOnSpace(): boolean {
     return this.usedPercent > this.#settings.diskForcePercent
   }
 
@@ -156,9 +165,10 @@ export class DiskUsage implements DiskUsageView {
     const space = await disk.space(directory)
     const { totalBytes, freeBytes } = space
     this.#totalBytes = totalBytes
+    this.freeBytes = freeBytes
     this.freeInodes = space.freeInodes ?? Number.POSITIVE_INFINITY
     this.usedPercent = totalBytes === 0 ? 0 : Math.ceil((1 - freeBytes / totalBytes) * 100)
-    if (!this.#isLowOnSpace) this.foreignBytes = this.trimTo = 0
+    if (!this.isLowOnSpace) this.foreignBytes = this.trimTo = 0
     this.#evaluateFull()
     if (thorough && totalBytes > 0) {
       this.#compareSize(totalBytes)
@@ -186,7 +196,7 @@ export class DiskUsage implements DiskUsageView {
     // one.
     const isLasting = this.trimTo === 0 ? this.foreignBytes > 0 : this.requiredStart === 0
     const staysLow = isLasting && percent < diskFullPercent
-    const isFull = percent > diskFullPercent || (this.isFull && this.#isLowOnSpace && !staysLow)
+    const isFull = percent > diskFullPercent || (this.isFull && this.isLowOnSpace && !staysLow)
     if (isFull === this.isFull) return
     this.isFull = isFull
     if (isFull)
@@ -212,7 +222,7 @@ export class DiskUsage implements DiskUsageView {
   async #evaluateLog(before: DiskSpace): Promise<void> {
     const { clock, disk, directory, node } = this.#host
     const beganMs = clock.monotonicMs()
-    if (beganMs < (this.#isLowOnSpace ? this.#measureMs.may : this.#measureMs.must)) return
+    if (beganMs < (this.isLowOnSpace ? this.#measureMs.may : this.#measureMs.must)) return
     const { startPosition } = node().log
     if (!this.#isTrimCompleteAt(startPosition)) return
     const ownBytes = await directoryBytes(disk, directory, OWN_NAMES)
@@ -228,7 +238,7 @@ export class DiskUsage implements DiskUsageView {
     this.#baselineBytes = await this.#persistentBytes(otherBytes, noiseBytes)
     const newBytes = otherBytes - this.#baselineBytes
     this.#addedBytes = newBytes
-    if (!this.#isLowOnSpace) return
+    if (!this.isLowOnSpace) return
     const limitBytes = (after.totalBytes * this.#settings.diskForcePercent) / 100
     const missingBytes = Math.ceil(usedBytes - newBytes - limitBytes)
     // The disk would be too full even without the log.

@@ -6,11 +6,10 @@
  * deletion goes through losses.ts, which reports the lost messages to the operator. A group with
  * tiered storage follows the rules of tieredRetention.ts.
  *
- * A segment with messages that an active group has not consumed is deleted only if it has expired
- * and its space is needed.
+ * A segment with messages that an active group has not consumed is deleted only if its space is
+ * needed, and never if that group is protected (diskPolicy.ts).
  */
 import { Mutex, PeriodicTask, partitionPointIn, type Timer } from '../../platform/index.ts'
-import { resolverOf } from '../../protocol/index.ts'
 import { ifDamaged, NotLeaderError, type RaftStatus, type SegmentInfo } from '../../raft/index.ts'
 import type { QueueTable } from '../queues/queueTable.ts'
 import type { CompactedLookups } from '../read/compactedLookups.ts'
@@ -18,7 +17,8 @@ import type { Table } from '../state/table.ts'
 import type { Command } from '../tables/commands.ts'
 import { TABLES } from '../tables/tableList.ts'
 import type { Tables } from '../tables/tables.ts'
-import { diskPolicy, keepsUnfinished, pinnedByPolicy } from './diskPolicy.ts'
+import { BACKLOG_FRACTION, backlogsText, forecastText, NO_BACKLOGS } from './backlogReport.ts'
+import { hasProtectedGroups, keepsUnfinished } from './diskPolicy.ts'
 import { DiskUsage, type DiskUsageHost, type DiskUsageSettings } from './diskUsage.ts'
 import { firstHeld } from './holds.ts'
 import {
@@ -27,7 +27,7 @@ import {
   type TieredSettings
 } from './tieredRetention.ts'
 import type { Trimmer } from './trimmer.ts'
-import { firstOwed, firstUnconsumed, lossesOfTrim, type Owed, type ReaderOf } from './unconsumed.ts'
+import { lossesOfTrim, type Owed, owedBacklogs, pinnedByPolicy } from './unconsumed.ts'
 
 const SPACE_INTERVAL_MS = 1_000
 /** Maximum number of segments deleted in one pass, as in RocketMQ, unless the disk needs more. */
@@ -46,18 +46,6 @@ const EXPIRE_INTERVAL_MS = 60_000
  * the copies in addition to the originals.
  */
 const PINNED_BYTES = 16 * 1024 * 1024
-/** Fraction of the log's capacity from which a group's backlog is reported. */
-const BACKLOG_FRACTION = 0.5
-/** The same for messages without a group's offsets, which a healthy log has from its start. */
-const UNTRACKED_FRACTION = 0.8
-
-/** The backlogs that keep old segments, as topic and group; null if there is none. */
-export interface Backlogs {
-  /** It has expired, or spans half of the log's capacity. */
-  readonly holding: string | null
-  /** It keeps full disks from being freed. */
-  readonly blocking: string | null
-}
 
 export interface RetentionSettings extends DiskUsageSettings, TieredSettings {
   fileReservedMs: number
@@ -90,7 +78,6 @@ interface TableLog extends Pick<RetentionHost, 'lookups'> {
   hide(topic: string, position: number, command: Command): Promise<unknown>
 }
 
-const NOTHING_OWED: Owed = { position: Number.POSITIVE_INFINITY, text: '' }
 const ALL_TABLES: readonly Table<Tables, TableLog>[] = TABLES
 
 export class Retention {
@@ -106,7 +93,8 @@ export class Retention {
    */
   #clockOffset = { ms: 0, sinceMs: 0 }
   #expireDueMs = 0
-  backlogs: Backlogs = { holding: null, blocking: null }
+  /** Current only on the leader. */
+  backlogs = NO_BACKLOGS
   readonly diskUsage: DiskUsage
   readonly tiered: TieredRetention
 
@@ -140,32 +128,42 @@ export class Retention {
     return this.#clean(true)
   }
 
-  /** See `Store.firstUnconsumed`. */
-  async firstUnconsumed(readerOf: ReaderOf): Promise<Map<string, number>> {
+  /** Whether the operator prefers rejected sends to some deletions. Visits all groups. */
+  get mayRejectSends(): boolean {
+    const settings = this.#settings
+    return settings.cleanFileForcibly === false || hasProtectedGroups(this.#host.tables, settings)
+  }
+
+  /**
+   * Resolves to what a full disk may not delete: the log from `position` on, which is infinite
+   * unless `cleanFileForcibly` is false, and the protected backlogs from their segments' starts on.
+   */
+  async undeletable(): Promise<{ position: number; backlogs: Owed[] }> {
     const { node, tables } = this.#host
-    // Dead letters are relocated, so they must not reserve the log behind them for their account.
-    const isRelocated = (topic: string, group: string | null): boolean => {
-      const resolver = keepsUnfinished(this.#settings) ? resolverOf(topic) : null
-      return resolver !== null && resolver === (group ?? resolver)
-    }
-    const positions = await firstUnconsumed(this.#host, (topic, group) =>
-      isRelocated(topic, group) ? null : readerOf(topic, group)
-    )
+    const { fileReservedMs, cleanFileForcibly } = this.#settings
+    const from = this.#firstOnlyLocal
+    const query = { from, before: node().log.committedPosition, byWallClock: false }
+    const owed = await owedBacklogs(this.#host, this.#settings, query)
     const segments = node().segments()
-    const expiredMs = node().timeMs() - this.#settings.fileReservedMs
-    // Deleting expired or uploaded segments loses nothing that retention promises.
-    const floor = Math.max(
-      (segments.find(({ lastTimeMs }) => lastTimeMs >= expiredMs) ?? segments.at(-1))
-        ?.firstPosition ?? 0,
-      tables.tiered.head?.stored ?? 0
-    )
-    // If nothing is deleted early, consumed messages keep their space too.
-    const isKept = diskPolicy(this.#settings) === 'REJECT_SENDS' && !tables.tiered.isOn
-    for (const [reader, position] of positions) {
-      const segment = segments.findLast(({ firstPosition }) => firstPosition <= position)
-      positions.set(reader, Math.max(floor, isKept ? 0 : (segment?.firstPosition ?? 0)))
+    const startOf = (position: number): number =>
+      segments.findLast(({ firstPosition }) => firstPosition <= position)?.firstPosition ?? from
+    const expiredMs = tables.tiered.isOn ? 0 : node().timeMs() - fileReservedMs
+    const unexpired = segments.find(({ lastTimeMs }) => lastTimeMs >= expiredMs) ?? segments.at(-1)
+    return {
+      position:
+        cleanFileForcibly === false
+          ? Math.max(from, unexpired?.firstPosition ?? 0)
+          : Number.POSITIVE_INFINITY,
+      backlogs: owed
+        .filter(({ isProtected }) => isProtected)
+        .map(backlog => ({ ...backlog, position: startOf(backlog.position) }))
     }
-    return positions
+  }
+
+  /** The position from which a trim deletes the last copy of a message. */
+  get #firstOnlyLocal(): number {
+    const { tiered, trim } = this.#host.tables
+    return tiered.isOn ? tiered.storedUntil : trim.position
   }
 
   #tick(): void {
@@ -213,7 +211,7 @@ export class Retention {
     await this.#checking
     const nowMs = this.#host.clock.monotonicMs()
     const isRequested = this.diskUsage.requiredStart > this.#host.node().log.startPosition
-    const urgent = isRequested || this.diskUsage.usedPercent > this.#settings.diskForcePercent
+    const urgent = isRequested || this.diskUsage.isLowOnSpace
     if (nowMs < this.#cleanDueMs && !urgent) return
     this.#cleanDueMs = nowMs + this.#settings.cleanIntervalMs
     this.#host.trimmer.check()
@@ -291,44 +289,48 @@ export class Retention {
     requiredStart: number
   ): Promise<number> {
     const { tables, node } = this.#host
-    if (tables.tiered.isOn) {
-      this.backlogs = { holding: this.tiered.keptFor, blocking: null }
-      return Number.POSITIVE_INFINITY
-    }
+    const settings = this.#settings
+    const isTiered = tables.tiered.isOn
     let expired = 0
-    for (const next of segments.slice(1)) {
+    for (const next of isTiered ? [] : segments.slice(1)) {
       if (next.firstIndex === 0 || !(await this.#isExpired(segments[expired]!, next, manual))) break
       expired += 1
     }
     const unexpired = segments[expired]?.firstPosition ?? 0
-    const byWallClock = manual || this.#areClocksStable
     // The segments before it are deleted to free space, if they may be.
     const fitting = segments.find(each => each.firstPosition >= requiredStart) ?? segments.at(-1)
     // Expired segments also free space for the files of other programs, one in each pass.
     const released = expired > 0 && this.diskUsage.lacksSpace ? segments[1]!.firstPosition : 0
-    const from = Math.max(fitting?.firstPosition ?? 0, released)
-    const { logCapacityBytes } = this.diskUsage
-    const startOfLast = (fraction: number): number =>
-      logCapacityBytes > 0 ? node().log.committedPosition - logCapacityBytes * fraction : 0
-    const search = async (from: number, before: number, includesUntracked = false) =>
-      from < before
-        ? await firstOwed(this.#host, { from, before, includesUntracked, byWallClock })
-        : NOTHING_OWED
-    const owed = keepsUnfinished(this.#settings)
-      ? await search(from, Math.max(unexpired, startOfLast(BACKLOG_FRACTION)))
-      : NOTHING_OWED
-    const policy = diskPolicy(this.#settings)
-    const blocker =
-      policy === 'DELETE_CONSUMED'
-        ? await search(unexpired, Math.max(from, startOfLast(UNTRACKED_FRACTION)), true)
-        : NOTHING_OWED
+    const forced = Math.max(fitting?.firstPosition ?? 0, released)
+    const { logCapacityBytes: capacityBytes, marginBytes } = this.diskUsage
+    const endPosition = node().log.committedPosition
+    const half = capacityBytes > 0 ? endPosition - capacityBytes * BACKLOG_FRACTION : 0
+    const owed = await owedBacklogs(this.#host, settings, {
+      from: this.#firstOnlyLocal,
+      before: Math.max(unexpired, forced, half),
+      byWallClock: manual || this.#areClocksStable
+    })
+    const held = owed.filter(({ isProtected }) => isProtected || keepsUnfinished(settings))
+    const guarded = owed.filter(({ isProtected }) => isProtected)
+    const keepsUnexpired = settings.cleanFileForcibly === false
+    const atRisk = owed.filter(
+      ({ isProtected, position }) => !isProtected && (!keepsUnexpired || position < unexpired)
+    )
+    const log = { segments, endPosition, nowMs: node().timeMs(), capacityBytes }
+    const isMeasured = capacityBytes > 0
     this.backlogs = {
-      holding: owed.text || blocker.text || null,
-      blocking: blocker.position < from ? blocker.text : null
+      holding: isTiered ? this.tiered.keptFor : backlogsText(held),
+      atRisk: isMeasured ? forecastText(atRisk, log) : null,
+      blocking: forecastText(guarded, { ...log, capacityBytes: capacityBytes + marginBytes }),
+      blocker: guarded.find(({ position }) => position < forced) ?? null
     }
-    // A segment that expires after this search waits for the next pass.
-    const checked = policy === 'REJECT_SENDS' ? unexpired : Math.max(unexpired, from)
-    return Math.min(owed.position, blocker.position, checked)
+    if (isTiered) return Number.POSITIVE_INFINITY
+    return Math.min(
+      guarded[0]?.position ?? Number.POSITIVE_INFINITY,
+      Math.max(forced, held[0]?.position ?? Number.POSITIVE_INFINITY),
+      // A segment that expires after this search waits for the next pass.
+      keepsUnexpired ? unexpired : Math.max(unexpired, forced)
+    )
   }
 
   /** Returns how many segments are to be deleted, and how many of those have expired. */

@@ -10,10 +10,11 @@ import type { WholeLog } from '../read/wholeLog.ts'
 import type { Tables } from '../tables/tables.ts'
 import type { StoredSegment } from '../tiered/tiered.ts'
 import { oldestReadable } from '../tiered/trims.ts'
-import { diskPolicy, keepsUnfinished, type PolicySettings } from './diskPolicy.ts'
+import { backlogsText } from './backlogReport.ts'
+import { keepsUnfinished, type PolicySettings } from './diskPolicy.ts'
 import { firstHeld } from './holds.ts'
 import type { Loss, Losses } from './losses.ts'
-import { firstOwed, firstUnresolved, lossesOfTrim, type OwedHost } from './unconsumed.ts'
+import { type CountingHost, firstUnresolved, lossesOfTrim, owedBacklogs } from './unconsumed.ts'
 
 export interface TieredSettings extends PolicySettings {
   /** Infinite for no limit. */
@@ -37,7 +38,7 @@ export interface TrimVerifier {
   verify(from: number, until: number): Promise<TrimVerdict>
 }
 
-export interface TieredRetentionHost extends OwedHost {
+export interface TieredRetentionHost extends CountingHost {
   /** null if this member has no bucket. */
   readonly verifier: TrimVerifier | null
   readonly logger: Logger
@@ -52,7 +53,7 @@ export interface TieredRetentionHost extends OwedHost {
 export class TieredRetention {
   /** The reason why the last pass could not free disk space; null if it did, or did not need to. */
   blocker: string | null = null
-  /** The topic and group for which expired segments stay in the bucket; null if none do. */
+  /** The topics and groups for which expired segments stay in the bucket; null if none do. */
   keptFor: string | null = null
   readonly #host: TieredRetentionHost
   readonly #settings: TieredSettings
@@ -80,11 +81,11 @@ export class TieredRetention {
     // Losses are counted in the queues. With `tieredEnds`, those are no longer built.
     if (to === from || (to < whole.indexedPosition && !this.#settings.tieredEnds)) return false
     const keeps = keepsUnfinished(this.#settings) && !this.#settings.tieredEnds
-    const owed = keeps ? await firstOwed(this.#host, { from, before: to, byWallClock }) : null
-    if (owed !== null && owed.position < to) {
-      this.keptFor = owed.text
-      to = tables.tiered.segmentAt(owed.position)?.firstPosition ?? from
-    }
+    const query = { from, before: this.#settings.tieredEnds ? from : to, byWallClock }
+    const owed = await owedBacklogs(this.#host, this.#settings, query)
+    const held = owed.filter(({ isProtected }) => isProtected || keeps)
+    this.keptFor = backlogsText(held)
+    if (held[0] !== undefined) to = tables.tiered.segmentAt(held[0].position)?.firstPosition ?? from
     if (to <= from) return false
     if (!(await this.#isUnpinned(from, to, keeps))) return false
     const lost = await lossesOfTrim(this.#host, { from, early: to, to })
@@ -147,53 +148,47 @@ export class TieredRetention {
     if (!isUrgent || intactUntil > from) return intactUntil
     // They were verified after their upload, and the alternative is to reject sends.
     if (lostFrom > from) return isStalled ? Math.min(target, lostFrom) : from
-    if (!isStalled || diskPolicy(this.#settings) !== 'DELETE_ANY') {
+    const end = tables.tiered.endOf(tables.tiered.segmentAt(from)!)
+    if (!isStalled || (await this.#obstacle(from, end)) !== null) {
       this.blocker = `the bucket has lost objects of the segment at ${from}`
       return from
     }
     logger.error('LMQ2035: Deleting a segment whose objects the bucket has lost', {
       position: from
     })
-    return tables.tiered.endOf(tables.tiered.segmentAt(from)!)
+    return end
   }
 
   /** Deletes segments that are not uploaded, as far as the operator's policy allows. */
   async #makeGap(starts: readonly SegmentInfo[], stored: number): Promise<boolean> {
     const { tables, losses, logger } = this.#host
-    const rule = diskPolicy(this.#settings)
-    let blocker = `the policy for full disks is ${rule}`
     const from = tables.tiered.gapLosesAll ? tables.keptFrom(0) : stored
-    const keeps = rule === 'DELETE_CONSUMED' && starts.length > 0
-    const before = starts.at(-1)?.firstPosition ?? from
-    const query = {
-      from,
-      before,
-      includesUntracked: true,
-      includesUnread: true,
-      byWallClock: false
-    }
-    const owed = keeps ? await firstOwed(this.#host, query) : null
-    for (let count = rule === 'REJECT_SENDS' ? 0 : starts.length; count > 0; count >>= 1) {
+    let blocker: string | null = null
+    for (let count = starts.length; count > 0; count >>= 1) {
       const { firstIndex: index, firstPosition: position } = starts[count - 1]!
-      if (owed !== null && owed.position < position)
-        blocker = `they have unconsumed messages of ${owed.text}`
-      else if (!(await this.#isUnpinned(from, position, keeps)))
-        blocker = 'POP messages are in flight, or dead letters are unresolved'
-      else {
-        const lost = await lossesOfTrim(this.#host, { from, early: from, to: position })
-        this.blocker = null
-        logger.warn('LMQ2036: Deleting segments that are not uploaded', {
-          from,
-          to: position,
-          rule
-        })
-        const command = { type: 'trimPrefix', index, position, makesGap: true } as const
-        await losses.execute(command, lost.map(inGap))
-        return true
-      }
+      blocker = await this.#obstacle(from, position)
+      if (blocker !== null) continue
+      const lost = await lossesOfTrim(this.#host, { from, early: from, to: position })
+      this.blocker = null
+      logger.warn('LMQ2036: Deleting segments that are not uploaded', { from, to: position })
+      const command = { type: 'trimPrefix', index, position, makesGap: true } as const
+      await losses.execute(command, lost.map(inGap))
+      return true
     }
-    this.blocker = starts.length === 0 ? null : blocker
+    this.blocker = blocker
     return false
+  }
+
+  /** Resolves to why a full disk may not delete the last copy of this range; null if it may. */
+  async #obstacle(from: number, before: number): Promise<string | null> {
+    const settings = this.#settings
+    if (settings.cleanFileForcibly === false)
+      return 'cleanFileForciblyEnable is false, or tieredStoreDiskFullPolicy is REJECT_SENDS'
+    const owed = await owedBacklogs(this.#host, settings, { from, before, byWallClock: false })
+    const guarded = backlogsText(owed.filter(({ isProtected }) => isProtected))
+    if (guarded !== null) return `they have the protected backlog of ${guarded}`
+    if (await this.#isUnpinned(from, before, keepsUnfinished(settings))) return null
+    return 'POP messages are in flight, or dead letters are unresolved'
   }
 
   /**

@@ -1,5 +1,5 @@
 /** Counts the messages that a deletion removes, and those of them that groups have not consumed. */
-import { type Clock, endOfTick } from '../../platform/index.ts'
+import { type Clock, endOfTick, pushTo } from '../../platform/index.ts'
 import {
   isSystemTopic,
   liteTopicOf,
@@ -8,10 +8,12 @@ import {
   resolverOf,
   topicTypeOf
 } from '../../protocol/index.ts'
+import { offsetsKey } from '../metadata/offsets.ts'
 import type { Lookups } from '../read/lookups.ts'
 import type { ReadableQueue, ReadableQueues } from '../read/readableQueues.ts'
 import type { Activity } from '../state/activity.ts'
 import type { Tables } from '../tables/tables.ts'
+import { attributesOf, keepsUnfinished, type PolicySettings, protectionOf } from './diskPolicy.ts'
 import type { Loss } from './losses.ts'
 
 /** Queues that are checked per event loop tick. */
@@ -22,6 +24,8 @@ export interface CountingHost {
   readonly tables: Tables
   readonly readable: ReadableQueues
   readonly lookups: Lookups
+  /** See `Store.setActivity`. */
+  activity(): Activity
 }
 
 type Queues = Pick<CountingHost, 'tables' | 'readable'>
@@ -108,110 +112,99 @@ async function atCursors(
   return moved
 }
 
-/** Names the reader of a group's messages, or of a topic without groups; null to ignore them. */
-export type ReaderOf = (topic: string, group: string | null) => string | null
-
-/** Resolves to the position of each reader's oldest unconsumed message. */
-export async function firstUnconsumed(
-  host: CountingHost,
-  readerOf: ReaderOf
-): Promise<Map<string, number>> {
-  const { clock, lookups, readable, tables } = host
-  const positions = new Map<string, number>()
-  let checked = 0
-  for (const { topic, name, queueId, readers } of queuesOf(host, null)) {
-    if (++checked % QUEUES_PER_TICK === 0) await endOfTick(clock)
-    const queue = readable.find(name, queueId)
-    if (queue === undefined || readers === null || tables.compacted.has(topic)) continue
-    const lagging = readers.length === 0 ? [[null, 0] as const] : readers
-    for (const [group, offset] of lagging) {
-      const left = readable.count(
-        name,
-        queueId,
-        Math.max(0, offset),
-        readable.maxOffset(name, queueId)
-      )
-      const next = Math.max(readable.minOffset(name, queueId), queue.maxOffset - left)
-      const reader = next < queue.maxOffset ? readerOf(topic, group) : null
-      if (reader === null) continue
-      // A unit that is missing belongs to the oldest part of tiered storage.
-      const position = (await lookups.unitOf(queue, next))?.physicalOffset ?? 0
-      positions.set(reader, Math.min(position, positions.get(reader) ?? position))
-    }
-  }
-  return positions
-}
-
-export interface OwedHost extends CountingHost {
-  /** See `Store.setActivity`. */
-  activity(): Activity
-}
-
-/** The oldest message that a consumer still expects. The position is infinite if there is none. */
+/** A group's backlog in a topic. */
 export interface Owed {
+  readonly topic: string
+  readonly group: string
+  /** Log position of its oldest message. */
   readonly position: number
-  /** Its topic and group, for operators. */
-  readonly text: string
+  /** Whether sends are rejected rather than its messages deleted. */
+  readonly isProtected: boolean
 }
 
-/** Selects the messages that count as owed. */
+/** Selects backlogs by their oldest message. */
 export interface OwedQuery {
-  /** Log position of the first one. */
+  /** Log position before which messages are ignored. */
   readonly from: number
-  /** Log position from which none is of interest. */
+  /** Log position from which no backlog is of interest. */
   readonly before: number
-  /** Whether to include those whose consumers keep their own offsets. */
-  readonly includesUntracked?: boolean
-  /** Whether a topic without any group counts as having such consumers. */
-  readonly includesUnread?: boolean
+  /** See `Activity.isActive`. */
   readonly byWallClock: boolean
 }
 
-/** Finds the oldest message that an active group has not consumed. Visits all queues. */
-export async function firstOwed(
-  host: OwedHost,
-  { from, before, includesUntracked = false, includesUnread = false, byWallClock }: OwedQuery
-): Promise<Owed> {
+/** Resolves to the backlogs of protected and of active groups, oldest first. Visits all queues. */
+export async function owedBacklogs(
+  host: CountingHost,
+  settings: PolicySettings,
+  { from, before, byWallClock }: OwedQuery
+): Promise<Owed[]> {
+  if (from >= before) return []
   const { clock, lookups, readable, tables } = host
   const activity = host.activity()
-  const isActive = (topic: string, group: string) => activity.isActive(topic, group, byWallClock)
-  let first: Owed = { position: Number.POSITIVE_INFINITY, text: '' }
+  const found = new Map<string, Owed>()
+  const isKept = (topic: string, group: string): boolean => {
+    const protection = protectionOf(tables, settings, topic, group)
+    if (protection !== null) return protection === 'protected'
+    return activity.isActive(topic, group, byWallClock)
+  }
+  const isOldest = (position: number, topic: string, group: string): boolean =>
+    position < (found.get(offsetsKey(topic, group))?.position ?? before)
+  const add = (position: number, topic: string, group: string, isInLog: boolean): void => {
+    if (!isOldest(position, topic, group)) return
+    const isProtected = isInLog && protectionOf(tables, settings, topic, group) === 'protected'
+    found.set(offsetsKey(topic, group), { topic, group, position, isProtected })
+  }
   const positionOf = async (queue: ReadableQueue, offset: number): Promise<number> =>
     (await lookups.unitOf(queue, offset))?.physicalOffset ?? Number.POSITIVE_INFINITY
-  const isFirst = (position: number): boolean => position < Math.min(before, first.position)
-  const add = (position: number, topic: string, group: string): void => {
-    if (isFirst(position))
-      first = { position, text: `${topic} (${group || 'no group with offsets'})` }
-  }
   let checked = 0
-  for (const { topic, name, queueId, readers } of queuesOf(host, null, activity.subscriptions())) {
+  for (const { topic, name, queueId, readers, isLight } of queuesOf(host, null, awaited(host))) {
     if (++checked % QUEUES_PER_TICK === 0) await endOfTick(clock)
     const queue = readable.find(name, queueId)
     // Last values and unresolved dead letters are relocated instead.
     if (queue === undefined || readers === null || tables.compacted.has(topic)) continue
     const resolver = resolverOf(topic)
-    const active = readers.filter(
-      ([group, offset]) => offset < queue.maxOffset && group !== resolver && isActive(topic, group)
+    const behind = readers.filter(
+      ([group, offset]) => offset < queue.maxOffset && group !== resolver && isKept(topic, group)
     )
-    const mayBeUntracked = includesUntracked && resolver === null && !activity.isInternal(topic)
-    if (mayBeUntracked && ((includesUnread && readers.length === 0) || isActive(topic, '')))
-      active.push(['', 0])
-    if (active.length === 0) continue
+    if (behind.length === 0) continue
     const start = await lookups.offsetAt(queue, Math.max(from, tables.visibility(name).start))
-    for (const [group, offset] of await atCursors(host, name, queue, active)) {
-      if (isUnindexed(host, queue, offset, from)) add(from, topic, group)
+    for (const [group, offset] of await atCursors(host, name, queue, behind)) {
+      // A subscription alone protects nothing, because the next leader may not know it.
+      const isInLog =
+        isLight || topic.startsWith(RETRY_PREFIX) || tables.offsets.has(offsetsKey(topic, group))
+      if (isUnindexed(host, queue, offset, from)) add(from, topic, group, isInLog)
       const next = Math.max(start, offset)
-      if (!isFirst(await positionOf(queue, next))) continue
+      if (!isOldest(await positionOf(queue, next), topic, group)) continue
       const selected = await activity.firstSelected({ topic: name, queueId }, group, next)
-      add(await positionOf(queue, selected), topic, group)
+      add(await positionOf(queue, selected), topic, group, isInLog)
     }
   }
   for (const backlog of tables.collect('backlogsIn', from, Number.MAX_SAFE_INTEGER).flat()) {
     const { topic, group, messages, firstPosition } = backlog
-    if (messages > 0 && isActive(topic, group))
-      add(Math.max(firstPosition, tables.visibility(topic).start), topic, group)
+    if (messages > 0 && isKept(topic, group))
+      add(Math.max(firstPosition, tables.visibility(topic).start), topic, group, true)
   }
-  return first
+  return [...found.values()].sort((a, b) => a.position - b.position)
+}
+
+/** Returns by topic the groups that expect its messages even without an offset. */
+function awaited({ tables, activity }: CountingHost): Map<string, string[]> {
+  const groups = activity().subscriptions()
+  for (const group of tables.groups.keys()) {
+    const { 'lite.bind.topic': parent, 'lite.sub.wildcard': wildcard } = attributesOf(tables, group)
+    if (parent && wildcard !== undefined) pushTo(groups, parent, group)
+  }
+  return groups
+}
+
+/** Resolves to the first local position that the settings pin; infinite if there is none. */
+export async function pinnedByPolicy(
+  host: CountingHost,
+  settings: PolicySettings
+): Promise<number> {
+  const { tiered, trim } = host.tables
+  if (tiered.isOn || !keepsUnfinished(settings)) return Number.POSITIVE_INFINITY
+  return await firstUnresolved(host, trim.position)
 }
 
 /**
@@ -284,7 +277,7 @@ function lagging(
 
 /**
  * Lists the queues that applications read, for one topic or for all. Lite topics are listed under
- * their parent. `subscriptions`: see `Activity`.
+ * their parent. `subscriptions`: see `awaited`.
  */
 function* queuesOf(
   { tables, readable }: Queues,

@@ -1,13 +1,13 @@
 // tier: thorough (a long series of cases)
 import t from 'tap'
 import {
-  bytesText,
   distributionText,
   latencyAt,
   runtimeText
 } from '../../../src/broker/admin/requests/stats.ts'
 import { RuntimeRates } from '../../../src/broker/core/stats/index.ts'
 import type { Broker } from '../../../src/broker/index.ts'
+import { bytesText } from '../../../src/platform/index.ts'
 import {
   BrokerStatsData,
   CreateTopicListRequestBody,

@@ -1,101 +1,17 @@
 // tier: thorough (a broker for each case)
 /** Retention keeps backlogs, dead letters and abandoned transactions. */
 import t from 'tap'
-import { findings } from '../../../src/broker/admin/conditions/index.ts'
-import type { Broker } from '../../../src/broker/index.ts'
-import { GroupActivity, UNTRACKED } from '../../../src/broker/metadata/groups/index.ts'
-import { Admin } from '../../../src/client/index.ts'
+import { GroupActivity } from '../../../src/broker/metadata/groups/index.ts'
 import {
-  decodeStoredMessages,
   offsetIdOf,
   PullSysFlag,
-  propertiesText,
   RequestCode,
   ResponseCode,
   SystemTopic
 } from '../../../src/protocol/index.ts'
 import { subjectOf } from '../../../src/store/index.ts'
-import { type SimulatedGroups, withGroups } from '../cluster/exchange/simulatedGroups.ts'
-
-const SEGMENT_BYTES = 65_536
-const RESERVED_MS = 20_000
-const SMALL = { mappedFileSizeCommitLog: String(SEGMENT_BYTES) }
-
-async function fixtureOf(c: SimulatedGroups) {
-  const broker: Broker = await c.start('a')
-  const { store, address } = broker
-  const { disk } = broker.platform
-  const space = disk.space.bind(disk)
-  const admin = new Admin({
-    platform: c.client.platform,
-    nameServers: c.cluster.nameServerAddresses
-  })
-  for (const topic of ['T', 'Filler']) await c.run(`updateTopic -c C -r 1 -w 1 -t ${topic}`)
-  const send = (topic: string, body: string, properties: Record<string, string> = {}) => {
-    const head = { a: 'P', b: topic, c: '', d: 1, e: 0, f: 0, g: 1, h: 0 }
-    const fields = { ...head, i: propertiesText(Object.entries(properties)) }
-    return admin.invoke(address, RequestCode.SEND_MESSAGE_V2, fields, Buffer.from(body))
-  }
-  const read = async (topic: string, group = '') => {
-    const offset = store.queues.nextOffset({ group, topic, queueId: 0 })
-    const request = { topic, queueId: 0, group, offset, maxMessages: 32, tagHashes: null }
-    return [
-      ...decodeStoredMessages(
-        Buffer.concat((await Promise.resolve(store.reader.pull(request))).chunks)
-      )
-    ]
-  }
-  const fill = async (topic = 'Filler') => {
-    for (let i = 0; i < 6; i++) await send(topic, 'x'.repeat(SEGMENT_BYTES / 3))
-  }
-  const wait = (ms: number) => {
-    const endMs = store.raft.timeMs() + ms
-    return c.until(() => store.raft.timeMs() > endMs)
-  }
-  return {
-    ...{ broker, store, admin, send, read, fill, wait },
-    bodies: async (topic: string, group = '') =>
-      (await read(topic, group)).map(({ body }) => String(body).trim()),
-    async commit(group: string, topic: string, offset: number) {
-      await broker.groups.ensure(group)
-      await admin.offsets.set(address, group, { topic, brokerName: 'a', queueId: 0 }, offset)
-    },
-    async fail(group: string, topic: string, queueOffset: number, delayLevel = -1) {
-      const offset = (await store.lookups.unit(topic, 0, queueOffset))!.physicalOffset
-      await broker.groups.ensure(group)
-      await admin.invoke(address, RequestCode.CONSUMER_SEND_MSG_BACK, { group, offset, delayLevel })
-    },
-    request: (code: number, fields: Record<string, string | number>, body?: object) =>
-      admin.invoke(address, code, fields, body && Buffer.from(JSON.stringify(body))),
-    /** Shrinks the disk until its files use this fraction. Then other programs add `foreign`. */
-    shrinkDisk(fraction: number, foreign = 0) {
-      let totalBytes = 0
-      disk.space = async path => {
-        const real = await space(path)
-        const usedBytes = real.totalBytes - real.freeBytes
-        totalBytes ||= Math.ceil(usedBytes / fraction)
-        return { ...real, totalBytes, freeBytes: Math.ceil(totalBytes * (1 - foreign)) - usedBytes }
-      }
-    },
-    /** Lets the messages that exist now expire, and puts them into sealed segments. */
-    async age() {
-      store.configure({ fileReservedMs: RESERVED_MS, deleteWhenHours: [] })
-      await fill()
-      await wait(RESERVED_MS + 1_000)
-    },
-    /** Deletes all segments that exist now. */
-    async expire() {
-      const { endPosition } = store.lookups
-      await fill()
-      store.configure({ fileReservedMs: 1_000 })
-      await wait(2_000)
-      await store.cleanExpired()
-      await c.until(() => store.raft.log.startPosition >= endPosition)
-    },
-    finding: async (name: string) =>
-      (await findings(broker)).find(({ condition }) => condition.name === name)?.details
-  }
-}
+import { withGroups } from '../cluster/exchange/simulatedGroups.ts'
+import { fixtureOf, RESERVED_MS, SMALL } from './retentionFixture.ts'
 
 t.test(
   'an expired backlog stays until its group has left that topic',
@@ -177,30 +93,11 @@ t.test(
     await connect('Stuck', 'FIRST', 'Filler')
     t.equal(await holder(), 'Filler (Stuck)')
     await connect('Assigning', 'LAST')
-    t.equal(await holder(), 'T (Assigning)')
+    t.equal(await holder(), 'T (Assigning); Filler (Stuck)')
     broker.groups.recordUse('New', 'Early')
-    t.equal(await holder(), 'New (Early)')
+    t.equal(await holder(), 'New (Early); T (Assigning); Filler (Stuck)')
     broker.groups.recordUse('Chats', 'All')
-    t.equal(await holder(), 'Chats (All)')
-  })
-)
-
-t.test(
-  'a broadcast topic is named before it fills the disk, and an unread one holds nothing',
-  withGroups(SMALL, async (t, c) => {
-    const { broker, store, send, fill, wait, finding, shrinkDisk } = await fixtureOf(c)
-    for (const topic of ['C_REPLY_TOPIC', 'T']) broker.groups.recordUse(topic, UNTRACKED)
-    for (const topic of ['C_REPLY_TOPIC', 'Filler']) await send(topic, 'm')
-    await fill('T')
-    await fill('T')
-    shrinkDisk(0.83)
-    await wait(2_000)
-    await store.cleanExpired()
-    t.equal(await finding('backlogHoldsLog'), 'T (no group with offsets)')
-    t.equal(await finding('backlogFillsDisk'), undefined)
-    shrinkDisk(0.91)
-    await wait(5_000)
-    t.equal(await finding('backlogFillsDisk'), 'T (no group with offsets)')
+    t.equal(await holder(), 'Chats (All); New (Early); T (Assigning); Filler (Stuck)')
   })
 )
 
@@ -239,10 +136,17 @@ t.test(
   })
 )
 
-for (const setting of ['', 'true', 'false'])
+for (const [key, value, policy] of [
+  ['cleanFileForciblyEnable', '', 'delete'],
+  ['cleanFileForciblyEnable', 'true', 'delete'],
+  ['cleanFileForciblyEnable', 'false', 'keep'],
+  ['tieredStoreDiskFullPolicy', 'REJECT_SENDS', 'keep'],
+  ['protectUnconsumedMessages', 'true', 'protect'],
+  ['tieredStoreDiskFullPolicy', 'DELETE_CONSUMED', 'protect']
+] as const)
   t.test(
-    `a full disk with cleanFileForciblyEnable=${setting}`,
-    withGroups({ ...SMALL, cleanFileForciblyEnable: setting }, async (t, c) => {
+    `a full disk with ${key}=${value}`,
+    withGroups({ ...SMALL, [key]: value }, async (t, c) => {
       const { store, send, read, request, fill, wait, commit, fail, finding, shrinkDisk } =
         await fixtureOf(c)
       await commit('G', 'T', 0)
@@ -250,12 +154,17 @@ for (const setting of ['', 'true', 'false'])
       await fill('T')
       shrinkDisk(0.91)
       await wait(5_000)
-      t.equal(store.tables.trim.position > 0, setting === 'true')
-      if (setting === 'true') return
+      t.equal(store.tables.trim.position > 0, policy === 'delete')
+      if (policy === 'delete') return
       t.match(await send('T', 'm').catch(error => error), {
-        responseCode: ResponseCode.SERVICE_NOT_AVAILABLE
+        responseCode: ResponseCode.SERVICE_NOT_AVAILABLE,
+        message: policy === 'keep' ? /cleanFileForciblyEnable/ : /protected group G/
       })
-      t.equal(await finding('backlogFillsDisk'), setting === '' ? 'T (G)' : undefined)
+      t.equal(
+        await finding('backlogFillsDisk'),
+        policy === 'keep' ? undefined : 'T (G): no time left'
+      )
+      t.equal(await finding('backlogAtRisk'), undefined)
       await fail('G', 'T', 0)
       await t.resolves(send('%DLQ%G', 'm'), 'a consumer may send its own dead letter')
       await t.resolves(send('%RETRY%G', 'm'), 'and its own retry')
@@ -264,8 +173,8 @@ for (const setting of ['', 'true', 'false'])
       await request(RequestCode.COMPLETE_MESSAGE, { consumerGroup: 'G', topic: 'T', ...step })
       await commit('G', 'T', 12)
       await wait(5_000)
-      t.equal(store.tables.trim.position > 0, setting === '')
-      t.equal(store.diskUsage.isFull, setting === 'false')
+      t.equal(store.tables.trim.position > 0, policy === 'protect')
+      t.equal(store.diskUsage.isFull, policy === 'keep')
       t.equal(store.losses.of('disk'), null)
     })
   )
@@ -281,8 +190,10 @@ t.test(
     await admin.tracking.discard(broker.address, 'G', [(await read('%DLQ%G'))[2]!.physicalOffset])
     await commit('G', '%DLQ%G', 1)
     await commit('Repair', '%DLQ%G', 2)
-    const readers = await store.firstUnconsumed((_topic, group) => group)
-    t.strictSame([...readers.keys()], ['Repair'], 'they reserve no share of the disk')
+    store.configure({ protectsAllGroups: true })
+    const readers = (await store.retention.undeletable()).backlogs.map(({ group }) => group)
+    t.strictSame(readers, ['Repair'], 'they reserve no share of the disk')
+    store.configure({ protectsAllGroups: false })
     for (let round = 0; round < 2; round++) {
       await expire()
       t.strictSame(await bodies('%DLQ%G', 'G'), ['seen', 'new'])

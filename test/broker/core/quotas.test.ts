@@ -389,8 +389,8 @@ t.test('quotas, usage and owners survive a failover', thorough(), async t => {
   t.equal(second.quotas.storage!.topics.of('Orders'), 'shop')
 })
 
-t.test("without quotas, a flood is rejected before another's messages go", thorough(), async t => {
-  const totalBytes = 24 * KB * KB
+/** Like `teams`, on a disk that holds only the log. The bank has not consumed its message. */
+async function teamsOnDisk(t: Test, totalBytes: number, more: Settings) {
   let broker: Broker | undefined
   const space = async () => {
     const { startPosition = 0, committedPosition = 0 } = broker?.store.raft.log ?? {}
@@ -402,14 +402,28 @@ t.test("without quotas, a flood is rejected before another's messages go", thoro
   const settings = {
     mappedFileSizeCommitLog: '1048576',
     maxMessageSize: '524288',
-    cleanFileForciblyEnable: 'true'
+    ...more
   }
   const made = await teams(t, settings, { ...movedPlatform(), disk })
-  const { shop, bank } = made
   broker = made.broker
+  await made.bank.put('Payments', 'unread')
+  const offset = { consumerGroup: 'bank', topic: 'Payments', queueId: 0, commitOffset: 0 }
+  await made.bank.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, offset)
+  await until(() => made.broker.store.diskUsage.logCapacityBytes < totalBytes)
+  return made
+}
+
+t.test("an unprotected backlog does not stop another account's sends", thorough(), async t => {
+  const totalBytes = 24 * KB * KB
+  const { broker } = await teamsOnDisk(t, totalBytes, {})
+  t.equal(broker.quotas.storage!.rejection(broker.quotas.of('shop')!, 9 * totalBytes, false), null)
+})
+
+t.test('a flood is rejected before a protected backlog stops all sends', thorough(), async t => {
+  const totalBytes = 24 * KB * KB
+  const settings = { protectUnconsumedMessages: 'true' }
+  const { broker, shop, bank } = await teamsOnDisk(t, totalBytes, settings)
   const { store } = broker
-  await bank.put('Payments', 'unread')
-  await until(() => store.diskUsage.logCapacityBytes < totalBytes)
   const stored = await fill(shop, 'Orders', 200 * KB)
   t.ok(stored > 50, 'it gets most of the disk')
   t.match((await shop.send('Orders', Buffer.alloc(200 * KB))).remark, 'its share of the disk')

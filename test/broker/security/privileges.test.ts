@@ -37,6 +37,16 @@ t.test('Update on the cluster reaches neither dangerous settings nor backups', a
   t.equal(await set(tuner, 'fileReservedTime=48\ndeleteWhen=05'), SUCCESS)
   t.equal(await set(operator, 'authorizationWhitelist=25'), SUCCESS)
   t.equal(await set(archive, 'fileReservedTime=1'), NO_PERMISSION)
+  await grant(broker, 'grouper', ['Group:*'], ['All'])
+  const alter = async (by: UserClient, attributes: Record<string, string>): Promise<number> => {
+    const body = Buffer.from(JSON.stringify({ groupName: 'G', attributes }))
+    return (await by.invoke(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, null, body)).code
+  }
+  const grouper = new UserClient(t, broker.address, 'grouper')
+  t.equal(await alter(grouper, { '+backlog.protected': 'true' }), NO_PERMISSION)
+  t.equal(await alter(operator, { '+backlog.protected': 'true' }), SUCCESS)
+  t.equal(await alter(grouper, { '+backlog.released.topics': 'T' }), NO_PERMISSION)
+  t.equal(await alter(grouper, { '+backlog.protected': 'true', '+priority.factor': '1' }), SUCCESS)
   const member = { op: 'add', id: 'n9', raftAddr: '127.0.0.1:1' }
   t.equal((await tuner.invoke(RequestCode.RAFT_CHANGE_MEMBER, member)).code, NO_PERMISSION)
 

@@ -109,7 +109,8 @@ export class Cluster {
     this.#tieredKeys = {
       ...tieredKeys(this.objects.url),
       fileReservedTime: '0',
-      cleanFileForciblyEnable: ''
+      cleanFileForciblyEnable: '',
+      tieredStoreDiskFullPolicy: 'REJECT_SENDS'
     }
     await this.kill(...IDS)
     for (const id of IDS) this.run(id)

@@ -3,6 +3,7 @@ import type { MemberStatus } from '../../../raft/index.ts'
 import type { LossCause } from '../../../store/index.ts'
 import type { ClusterContext } from '../../cluster/context.ts'
 import { topRetainedUsage, topSessionUsage } from '../../consume/gateways/index.ts'
+import { fullDiskText } from '../../core/fullDisk.ts'
 import { compactedBytesFree, compactedBytesMax } from '../../produce/validation/index.ts'
 import { backupAgeMs } from './backups.ts'
 import {
@@ -66,7 +67,7 @@ export const conditions: readonly Condition[] = [
     name: 'diskFull',
     severity: 'critical',
     says: 'The disk is full',
-    find: ({ store }) => (isFull(store) ? `${store.diskUsage.usedPercent} %` : null)
+    find: broker => (isFull(broker.store) ? fullDiskText(broker) : null)
   },
   {
     code: 'LMQ4002',

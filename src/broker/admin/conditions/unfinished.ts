@@ -16,10 +16,19 @@ export const unfinishedConditions = [
     code: 'LMQ4091',
     name: 'backlogFillsDisk',
     severity: 'critical',
-    says: 'Unconsumed messages fill the disks, so sends will be rejected',
+    says: 'The backlog of a protected consumer group fills the disks, so sends will be rejected',
     ofGroup: true,
     find: ({ store, term }: ClusterContext) =>
       term.isActive ? store.retention.backlogs.blocking : null
+  },
+  {
+    code: 'LMQ4093',
+    name: 'backlogAtRisk',
+    severity: 'critical',
+    says: "Full disks will delete a consumer group's backlog",
+    ofGroup: true,
+    find: ({ store, term }: ClusterContext) =>
+      term.isActive ? store.retention.backlogs.atRisk : null
   },
   {
     code: 'LMQ4092',

@@ -1,11 +1,10 @@
 import { BoundedMap, pushTo } from '../../../platform/index.ts'
-import { isGatewayTopic } from '../../../protocol/index.ts'
-import { liteGroupOf } from '../../consume/lite/index.ts'
+import { isOfTool } from '../../../protocol/index.ts'
 import type { Feature } from '../../core/feature.ts'
 import { GroupActivity, preSubscriptions } from '../../metadata/groups/index.ts'
 import { isLiteParent } from '../../metadata/topics/index.ts'
 import type { AdminContext } from '../context.ts'
-import { firstUnfiltered, isOfTool } from './readers.ts'
+import { firstUnfiltered } from './readers.ts'
 
 /** Reads of one queue in one pass of retention. The next pass continues after them. */
 const READS_MAX = 256
@@ -14,32 +13,28 @@ const RANGES_MAX = 4_096
 
 /** Makes retention wait for the messages that a drain would wait for, if their group is active. */
 export function keptBacklogs(broker: AdminContext): Feature {
-  return {
-    lead(term) {
-      const { store, topics } = broker
-      const uses = term.get(GroupActivity)
-      const filtered = new BoundedMap<string, { from: number; to: number }>(RANGES_MAX)
-      store.setActivity({
-        isActive: (topic, group, byWallClock) =>
-          !isOfTool(group) && uses.isActive(topic, group, byWallClock),
-        isInternal: topic => topics.isSystem(topic) || isGatewayTopic(topic),
-        subscriptions: () => subscriptionsOf(broker),
-        async firstSelected(queue, group, from) {
-          const { topic, queueId } = queue
-          // The range is void in another topic of the same name.
-          const key = [topic, queueId, group, store.tables.topicEpochs.startOf(topic)].join()
-          const known = filtered.get(key)
-          const first = known !== undefined && known.from <= from ? Math.max(from, known.to) : from
-          let reads = 0
-          const hasTime = (): boolean => reads++ < READS_MAX
-          const to = await firstUnfiltered(broker, queue, group, first, hasTime).catch(() => first)
-          if (to > first) filtered.set(key, { from, to })
-          return to
-        }
-      })
-      term.onEnd(() => store.setActivity(null))
+  const { store } = broker
+  const filtered = new BoundedMap<string, { from: number; to: number }>(RANGES_MAX)
+  // The node still leads, and deletes, after a stopping broker has ended its term.
+  store.setActivity({
+    isActive: (topic, group, byWallClock) =>
+      !isOfTool(group) &&
+      (broker.term.find(GroupActivity)?.isActive(topic, group, byWallClock) ?? true),
+    subscriptions: () => subscriptionsOf(broker),
+    async firstSelected(queue, group, from) {
+      const { topic, queueId } = queue
+      // The range is void in another topic of the same name.
+      const key = [topic, queueId, group, store.tables.topicEpochs.startOf(topic)].join()
+      const known = filtered.get(key)
+      const first = known !== undefined && known.from <= from ? Math.max(from, known.to) : from
+      let reads = 0
+      const hasTime = (): boolean => reads++ < READS_MAX
+      const to = await firstUnfiltered(broker, queue, group, first, hasTime).catch(() => first)
+      if (to > first) filtered.set(key, { from, to })
+      return to
     }
-  }
+  })
+  return { lead: term => term.onEnd(() => filtered.clear()) }
 }
 
 /** See `Activity.subscriptions`. */
@@ -56,10 +51,6 @@ function subscriptionsOf({ store, consumers, topics }: AdminContext): Map<string
       group.consumeFromWhere === 'CONSUME_FROM_FIRST_OFFSET'
     if (group.messageModel === 'CLUSTERING' && isOwed)
       for (const topic of group.subscriptions.keys()) add(topic, group.name)
-  }
-  for (const [name, settings] of store.tables.groups) {
-    const lite = liteGroupOf(settings)
-    if (lite?.isWildcard === true) pushTo(groups, lite.parent, name)
   }
   return groups
 }

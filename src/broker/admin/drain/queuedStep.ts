@@ -4,6 +4,7 @@ import {
   DLQ_PREFIX,
   isGatewayTopic,
   isHoldingTopic,
+  isOfTool,
   keepsOrder,
   markDrainCopy,
   PRECONDITIONS,
@@ -30,7 +31,6 @@ import {
   exchangeReaders,
   firstUnfiltered,
   isBroadcasting,
-  isOfTool,
   type Readers,
   readersOf
 } from './readers.ts'

@@ -1,9 +1,8 @@
 /** Finds the consumer groups of a draining group's topics, here and at the other groups. */
 import { pushTo } from '../../../platform/index.ts'
 import {
-  BUILT_IN_GROUPS,
   DLQ_PREFIX,
-  GATEWAY_GROUP,
+  isOfTool,
   RequestCode,
   requestOf,
   TopicReaders
@@ -140,8 +139,4 @@ function storedReaders({ store }: AdminContext): [topic: string, group: string][
 
 export function isBroadcasting({ consumers }: AdminContext, group: string): boolean {
   return consumers.find(group)?.messageModel === 'BROADCASTING'
-}
-
-export function isOfTool(group: string): boolean {
-  return group === GATEWAY_GROUP || BUILT_IN_GROUPS.includes(group)
 }

@@ -3,6 +3,8 @@ import {
   type GroupRetryPolicy,
   groupProblem,
   isSystemGroup,
+  PROTECTED_ATTRIBUTE,
+  RELEASED_ATTRIBUTE,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
@@ -25,6 +27,7 @@ import {
   removePreSubscriptions
 } from '../../metadata/groups/index.ts'
 import { TOPIC_QUEUES_MAX } from '../../metadata/topics/index.ts'
+import { rejectionUnlessSuper } from '../../security/auth/index.ts'
 import type { AdminContext } from '../context.ts'
 import {
   type AttributeRules,
@@ -50,7 +53,7 @@ export const groupAdminHandlers: Handlers<AdminContext> = {
    */
   async UPDATE_AND_CREATE_SUBSCRIPTIONGROUP(request, caller, broker) {
     const requested = request.decodeBody()
-    const rejection = groupRejection(request, requested)
+    const rejection = groupRejection(request, requested, caller, broker)
     if (rejection !== null) return rejection
     try {
       if (request.header.automatic === true) await createDefault(requested.groupName, broker)
@@ -75,7 +78,7 @@ export const groupAdminHandlers: Handlers<AdminContext> = {
     try {
       const groups: GroupSettings[] = []
       for (const requested of list) {
-        const rejection = groupRejection(request, requested)
+        const rejection = groupRejection(request, requested, caller, broker)
         if (rejection !== null) return rejection
         groups.push(groupSettingsOf(requested, broker))
       }
@@ -265,6 +268,8 @@ const INT_MAX = 2_147_483_647
 
 /** Known attributes of groups (5.5). */
 const attributeRules: AttributeRules = {
+  [PROTECTED_ATTRIBUTE]: trueOrFalse,
+  [RELEASED_ATTRIBUTE]: text,
   'priority.factor': wholeNumber(0, 100),
   'key.max.inflight': wholeNumber(1, POP_MESSAGES_MAX),
   'key.max.rate': wholeNumber(0, INT_MAX),
@@ -299,15 +304,25 @@ function groupConfigOf(settings: GroupSettings): SubscriptionGroupConfig {
 /** Returns why the group cannot be created or changed like this; null if it can. */
 function groupRejection(
   request: RemotingCommand,
-  requested: SubscriptionGroupConfig
+  requested: SubscriptionGroupConfig,
+  caller: Caller,
+  broker: AdminContext
 ): RemotingCommand | null {
   const problem = groupProblem(requested.groupName)
   if (problem !== null) return invalidParameter(request, groupProblemText(problem))
   const invalidSetting =
     rangeProblem(requested, RANGES) ?? policyProblem(requested.groupRetryPolicy)
-  return invalidSetting === null
-    ? null
-    : invalidParameter(request, `group[${requested.groupName}] ${invalidSetting}`)
+  if (invalidSetting !== null)
+    return invalidParameter(request, `group[${requested.groupName}] ${invalidSetting}`)
+  // A protected backlog can stop the sends of all accounts.
+  const present = broker.groups.find(requested.groupName)?.['attributes'] ?? {}
+  const changesProtection = [...requested.attributes].some(
+    ([change, value]) =>
+      [PROTECTED_ATTRIBUTE, RELEASED_ATTRIBUTE].includes(change.slice(1)) &&
+      (present as Record<string, string>)[change.slice(1)] !== value
+  )
+  if (!changesProtection) return null
+  return rejectionUnlessSuper(request, caller, broker, 'protect or release a backlog')
 }
 
 /**

@@ -1,4 +1,4 @@
-import { expiryOf, ownVersion } from '../../../platform/index.ts'
+import { bytesText, expiryOf, ownVersion } from '../../../platform/index.ts'
 import {
   compareText,
   javaDouble,
@@ -303,18 +303,4 @@ export function runtimeText(elapsedMs: number): string {
   const hours = Math.floor((seconds % SECONDS_PER_DAY) / 3_600)
   const minutes = Math.floor((seconds % 3_600) / 60)
   return `[ ${days} days, ${hours} hours, ${minutes} minutes, ${seconds % 60} seconds ]`
-}
-
-const UNITS = ['KiB', 'MiB', 'GiB', 'TiB', 'PiB', 'EiB']
-
-/** Formats as `0 B`, `78.7 GiB`. */
-export function bytesText(bytes: number): string {
-  if (bytes < 1_024) return `${bytes} B`
-  let scaled = bytes / 1_024
-  let unit = 0
-  while (scaled >= 1_024 && unit < UNITS.length - 1) {
-    scaled /= 1_024
-    unit++
-  }
-  return `${scaled.toFixed(1)} ${UNITS[unit]}`
 }

@@ -1,6 +1,5 @@
 import { BoundedMap } from '../../../platform/index.ts'
 import {
-  GATEWAY_GROUP,
   isSystemGroup,
   LanguageCode,
   PullSysFlag,
@@ -22,7 +21,7 @@ import {
   tagSubscription
 } from '../../metadata/clients/index.ts'
 import { FilterSyntaxError, RetryFilter, SQL92 } from '../../metadata/filter/index.ts'
-import { liteReadProblem, UNTRACKED } from '../../metadata/groups/index.ts'
+import { liteReadProblem } from '../../metadata/groups/index.ts'
 import { badParameterCode } from '../../produce/send/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { parseFailed } from '../delivery/checks.ts'
@@ -91,8 +90,6 @@ export class PullChecks {
         badParameterCode(pull.version),
         `queueId[${pull.queueId}] is illegal, topic:[${pull.topic}] topicConfig.readQueueNums:[${topic.readQueueNums}] consumer:[${pull.connection.remoteAddress}]`
       )
-    // Other consumers show their activity by heartbeats and commits.
-    if (pull.group === GATEWAY_GROUP) groups.recordUse(pull.topic, UNTRACKED)
     pull.settings = group
     return this.#filter(pull, group)
   }

@@ -1,7 +1,7 @@
 /**
- * Keeps one account from pushing another's unconsumed messages out of the log, even without quotas.
- * Only the oldest segments can be deleted, so everything from the oldest unconsumed message on must
- * fit on the disk. The accounts that store the most are rejected before that space runs out.
+ * Keeps one account from filling the disk for all, even without quotas. Only the oldest segments
+ * can be deleted, so everything from the oldest protected backlog on must fit on the disk. The
+ * accounts that store the most are rejected before that space runs out.
  */
 import { type Clock, getOrInsert } from '../../../platform/index.ts'
 import type { Store } from '../../../store/index.ts'
@@ -22,8 +22,8 @@ export interface DiskShareHost {
   readonly store: Store
   readonly clock: Clock
   readonly ledger: Ledger
-  /** Returns the account that is expected to consume a topic's messages; null to ignore them. */
-  readerOf(topic: string, group: string | null): string | null
+  /** Returns the account that is expected to consume a group's messages. */
+  readerOf(topic: string, group: string): string
   /** Returns the account's limit of stored bytes, which may be infinite. */
   quotaOf(account: string): number
 }
@@ -36,6 +36,8 @@ export class DiskShare {
   /** By sending account, the position from which the log must be kept for the others. */
   readonly #keptFrom = new Map<string, number>()
   #searchAgainMs = 0
+  /** False while a full disk may delete anything, and so rejects nobody. */
+  #isNeeded = false
 
   constructor(host: DiskShareHost) {
     this.#host = host
@@ -43,6 +45,7 @@ export class DiskShare {
 
   /** Returns whether `bytes` is at most `factor` times the space that remains for the account. */
   admits({ name }: AccountUsage, bytes: number, factor: number): boolean {
+    if (!this.#isNeeded) return true
     const { store } = this.#host
     const from = getOrInsert(this.#keptFrom, name, () => this.#keptFor(name))
     if (from === Number.POSITIVE_INFINITY) return true
@@ -64,6 +67,8 @@ export class DiskShare {
   async review(): Promise<void> {
     const { store, clock, ledger, readerOf } = this.#host
     this.#keptFrom.clear()
+    this.#isNeeded = store.retention.mayRejectSends
+    if (!this.#isNeeded) return
     const { startPosition, committedPosition } = store.raft.log
     if (committedPosition - startPosition < this.#capacityBytes * SEARCH_FROM_FRACTION) {
       this.#unconsumed = new Map(Array.from(ledger.accounts(), name => [name, startPosition]))
@@ -71,10 +76,15 @@ export class DiskShare {
     }
     const beganMs = clock.monotonicMs()
     if (beganMs < this.#searchAgainMs) return
-    const found = await store.firstUnconsumed(readerOf)
+    const kept = await store.retention.undeletable()
     // An account that has consumed everything may have sent more since.
     const sincePosition = Math.max(startPosition, committedPosition - store.segmentBytes)
-    for (const name of ledger.accounts()) if (!found.has(name)) found.set(name, sincePosition)
+    const found = new Map<string, number>()
+    for (const name of ledger.accounts()) found.set(name, Math.min(sincePosition, kept.position))
+    for (const { topic, group, position } of kept.backlogs) {
+      const account = readerOf(topic, group)
+      found.set(account, Math.min(position, found.get(account) ?? position))
+    }
     this.#unconsumed = found
     this.#keptFrom.clear()
     this.#searchAgainMs = beganMs + PAUSE_FACTOR * (clock.monotonicMs() - beganMs)

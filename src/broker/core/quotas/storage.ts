@@ -97,10 +97,7 @@ export class AccountStorage implements Meter {
       store,
       clock,
       ledger: this.ledger,
-      readerOf: (topic, group) =>
-        group === null
-          ? (this.ownerOfTopic(topic) ?? null)
-          : (this.groups.of(group) ?? this.ownerOfTopic(topic) ?? ''),
+      readerOf: (topic, group) => this.groups.of(group) ?? this.ownerOfTopic(topic) ?? '',
       quotaOf: account => usageOf(account)?.limits.storedBytes ?? Number.POSITIVE_INFINITY
     })
     term.onEnd(store.setMeter(this))
@@ -137,7 +134,7 @@ export class AccountStorage implements Meter {
     if (this.#hasShare(usage, bytes, isRetry ? RETRY_SHARE_FACTOR : SHARE_FACTOR)) return null
     return usage.reject(
       'disk',
-      'has used up its share of the disk: more would delete unconsumed messages of other accounts'
+      'has used up its share of the disk: the rest is needed for other accounts, because older messages may not be deleted. mqadmin check names the cause'
     )
   }
 
@@ -170,11 +167,7 @@ export class AccountStorage implements Meter {
   }
 
   #hasShare(usage: AccountUsage, bytes: number, factor: number): boolean {
-    return (
-      usage.isSuper ||
-      this.#disk.admits(usage, bytes, factor) ||
-      !this.#broker.config.values.protectUnconsumedMessages
-    )
+    return usage.isSuper || this.#disk.admits(usage, bytes, factor)
   }
 
   /** Returns whether the account has reached its quota, or its share of the disk. */

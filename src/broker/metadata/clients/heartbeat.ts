@@ -11,7 +11,7 @@ import { clientOf } from '../../core/caller.ts'
 import type { Caller, Handlers } from '../../core/handler.ts'
 import type { MetadataContext } from '../context.ts'
 import { type FilterCache, SQL92, SqlFilter } from '../filter/index.ts'
-import { endLeasing, UNTRACKED } from '../groups/index.ts'
+import { endLeasing } from '../groups/index.ts'
 import { LimitReachedError } from '../topics/index.ts'
 import { idRejection, ownerElsewhere } from './clientIds.ts'
 import { isOwnClient, nameCharactersMax, type Registrant } from './clientInfo.ts'
@@ -181,8 +181,8 @@ async function createGroup(consumer: ConsumerData, broker: MetadataContext): Pro
   const name = consumer.groupName
   const { term } = broker
   if (!term.isActive || !(broker.groups.find(name) || broker.groups.mayBeCreated(name))) return
-  for (const { topic } of consumer.subscriptionDataSet)
-    broker.groups.recordUse(topic, consumer.messageModel === 'CLUSTERING' ? name : UNTRACKED)
+  if (consumer.messageModel === 'CLUSTERING')
+    for (const { topic } of consumer.subscriptionDataSet) broker.groups.recordUse(topic, name)
   try {
     const group = await broker.groups.ensure(name)
     if (consumer.messageModel === 'CLUSTERING') {

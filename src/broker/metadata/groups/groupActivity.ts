@@ -10,14 +10,9 @@ import { liteParentOf } from './liteReads.ts'
 
 type Needs = Pick<CoreContext, 'store' | 'platform'> & { readonly consumers: ConsumerTable }
 
-/** Stands for the consumers that keep their own offsets: broadcasting ones and gateways. */
-export const UNTRACKED = ''
 /** Stands for all light message queues, since there may be millions. */
 const LIGHT_QUEUES = '%LMQ%'
-/**
- * Log time of the last use, by `topic@group`. An active group has no record, so it costs no writes.
- * Active `UNTRACKED` consumers have an infinite time, because no offset shows that they exist.
- */
+/** Log time of the last use, by `topic@group`. An active group has no record to write. */
 const LAST_USES = new ValueMap('idleReaders', NUMBER_VALUES)
 const REVIEW_MS = 60_000
 /** Time without a use after which that is recorded, ms. */
@@ -58,7 +53,7 @@ export class GroupActivity {
     const use = known ?? this.#useOf(trackedTopic(topic, group), group)
     if (use === undefined) {
       // The group's first offset may follow. Until then, its retry topic has the time.
-      if (group !== UNTRACKED && topic !== retryTopic(group)) this.record(retryTopic(group), group)
+      if (topic !== retryTopic(group)) this.record(retryTopic(group), group)
       return
     }
     use.logMs = raft.timeMs()
@@ -72,9 +67,6 @@ export class GroupActivity {
     const { store } = this.#broker
     const name = trackedTopic(topic, group)
     if (this.#isConnected(name, group)) return true
-    const uses = this.#uses.get(group)
-    if (group === UNTRACKED && !uses?.has(name) && !LAST_USES.has(store.tables, `${name}@`))
-      return false
     const now = this.#now()
     const isRecent = (use: LastUse | undefined): boolean =>
       use !== undefined &&
@@ -109,9 +101,7 @@ export class GroupActivity {
     for (const [group, uses] of this.#uses) {
       for (const [topic, use] of uses) {
         await yielder.step(1)
-        const isObsolete =
-          !this.#isTracked(topic, group) ||
-          (group === UNTRACKED && !this.isActive(topic, group, false))
+        const isObsolete = !this.#isTracked(topic, group)
         if (isObsolete) uses.delete(topic)
         await this.#save(topic, group, isObsolete ? null : use)
       }
@@ -133,7 +123,6 @@ export class GroupActivity {
     if (use !== null) {
       use.isRecorded = raft.timeMs() - use.logMs >= IDLE_MS
       if (use.isRecorded) value = use.logMs
-      else if (group === UNTRACKED) value = Number.POSITIVE_INFINITY
     }
     const command = LAST_USES.put(`${topic}@${group}`, value)
     // No client can repeat this within IDLE_MS.
@@ -143,7 +132,6 @@ export class GroupActivity {
   /** Bounds the entries by the tables of offsets, groups and topics, which have their limits. */
   #isTracked(topic: string, group: string): boolean {
     const { offsets, groups, topics } = this.#broker.store.tables
-    if (group === UNTRACKED) return topics.has(topic)
     if (offsets.has(`${topic}@${group}`)) return true
     if (topics.has(topic) && isPreSubscribed(this.#broker.store, group, topic)) return true
     const settings = groups.get(group)

@@ -5,7 +5,7 @@ export {
   removePreSubscriptions
 } from './awaitedTopics.ts'
 export { ForbiddenReads } from './forbiddenReads.ts'
-export { GroupActivity, UNTRACKED } from './groupActivity.ts'
+export { GroupActivity } from './groupActivity.ts'
 export { GroupService } from './groupService.ts'
 export {
   keysOf,

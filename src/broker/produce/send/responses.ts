@@ -9,15 +9,16 @@ import {
   SendResponseWriter,
   Version
 } from '../../../protocol/index.ts'
-import type { AppendFailure, AppendRejection, Store } from '../../../store/index.ts'
+import type { AppendFailure, AppendRejection } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
 import { BUSY, ILLEGAL, type SendRejection } from '../validation/index.ts'
 
 const ILLEGAL_REMARK =
   'the message is illegal, maybe msg body or properties length not matched. msg body length limit %dB, msg properties length limit 32KB.'
 const TOPIC_DELETED_REMARK = 'topic not exist, apply first please! It is being deleted.'
+const DISK_FULL_REMARK = 'service not available now. The disk is full: '
 const UNAVAILABLE_REMARK =
-  'service not available now. It may be caused by one of the following reasons: the disk is full, this broker does not lead its group, or it is being shut down.'
+  'service not available now. This broker does not lead its group, or it is being shut down.'
 
 /**
  * Builds responses to sends. All contain the region and the trace switch (RocketMQ
@@ -120,10 +121,7 @@ export class SendResponses {
       case 'topicDeleted':
         return this.error(ResponseCode.TOPIC_NOT_EXIST, TOPIC_DELETED_REMARK)
       case 'diskFull':
-        return this.error(
-          ResponseCode.SERVICE_NOT_AVAILABLE,
-          UNAVAILABLE_REMARK + this.#fullRemark()
-        )
+        return this.error(ResponseCode.SERVICE_NOT_AVAILABLE, DISK_FULL_REMARK + this.#fullRemark())
       case 'stopped':
       case 'notLeader':
         return this.error(ResponseCode.SERVICE_NOT_AVAILABLE, UNAVAILABLE_REMARK)
@@ -135,17 +133,6 @@ export class SendResponses {
     if (reason === 'timeout') return this.error(ResponseCode.SYSTEM_ERROR, NOT_COMMITTED_REMARK)
     return this.error(ResponseCode.SERVICE_NOT_AVAILABLE, UNAVAILABLE_REMARK)
   }
-}
-
-/**
- * Returns a remark about compacted values if they keep the log from being trimmed; otherwise ''.
- */
-export function compactedDiskRemark(store: Store): string {
-  const { total } = store.tables.compacted.usage
-  if (total === 0) return ''
-  const { logStartPosition, logEndPosition } = store.runtime()
-  if (2 * total <= logEndPosition - logStartPosition) return ''
-  return ` The disk is full of last values of compacted topics (${total} bytes), which are never deleted: add disk space, or delete such a topic.`
 }
 
 export function badParameterCode(version: number): number {

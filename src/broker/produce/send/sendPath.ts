@@ -16,6 +16,7 @@ import {
 import type { Connection, RequestHead } from '../../../remoting/index.ts'
 import type { AppendFailure } from '../../../store/index.ts'
 import { SlaveAckWaiter } from '../../cluster/slaves/index.ts'
+import { fullDiskText } from '../../core/fullDisk.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import { offsetSentTo } from '../../metadata/staticTopics/index.ts'
 import type { ProduceContext } from '../context.ts'
@@ -27,7 +28,7 @@ import { Congestion } from './congestion.ts'
 import { LARGE_BYTES_MIN, LargeSends } from './largeSends.ts'
 import { hasLowestPriority, liteTopicRejection } from './ownClient.ts'
 import { RepeatedSends } from './repeatedSends.ts'
-import { compactedDiskRemark, SendResponses } from './responses.ts'
+import { SendResponses } from './responses.ts'
 import { SendWaiter } from './waiters.ts'
 
 type Needs = Pick<
@@ -82,9 +83,7 @@ export class SendPath implements BatchSender {
     const isSync =
       broker.config.settings.part === 'master' && broker.config.values.brokerRole === 'SYNC_MASTER'
     this.copies = isSync ? new SlaveAckWaiter(broker, send => this.#write(send)) : null
-    this.responses = new SendResponses(broker.config, broker.storeHost, () =>
-      compactedDiskRemark(broker.store)
-    )
+    this.responses = new SendResponses(broker.config, broker.storeHost, () => fullDiskText(broker))
     this.repeats = new RepeatedSends(broker, this)
   }
 

@@ -1,0 +1,88 @@
+/** Unlike `updateSubGroup --attributes`, these commands keep a group's other settings. */
+import { anyAddress } from '../../client/index.ts'
+import {
+  PROTECTED_ATTRIBUTE,
+  RELEASED_ATTRIBUTE,
+  releasedTopics,
+  SubscriptionGroupConfig
+} from '../../protocol/index.ts'
+import { type CommandContext, command } from '../cli/command.ts'
+import { CommandError } from '../cli/errors.ts'
+import { boolean, required, value } from '../cli/options.ts'
+import { atEach } from '../cli/reach.ts'
+import { routeOrNull } from '../topics/topicQueries.ts'
+import { hasGroupState } from './groupCommands.ts'
+
+const GROUP_OPTIONS = {
+  group: required('g', 'consumer group'),
+  cluster: value('c', 'only this cluster')
+}
+
+export const protectBacklog = command({
+  name: 'protectBacklog',
+  description: "Make full disks reject sends instead of deleting a consumer group's backlog",
+  example: '-g shipping',
+  options: {
+    ...GROUP_OPTIONS,
+    enable: value('e', 'false ends the protection (default true)', boolean, true)
+  },
+  async *run(context, { group, cluster, enable }) {
+    const changesOf = (released: readonly string[]): [string, string][] => {
+      const changes: [string, string][] = [[`+${PROTECTED_ATTRIBUTE}`, String(enable)]]
+      return enable && released.length > 0 ? [...changes, [`-${RELEASED_ATTRIBUTE}`, '']] : changes
+    }
+    let hasOffsets = false
+    for await (const brokerAddr of changeAttributes(context, cluster, group, changesOf)) {
+      const { offsetTable } = await context.admin.offsets.consumeStats(brokerAddr, group)
+      hasOffsets ||= offsetTable.length > 0
+      yield { brokerAddr, group, isProtected: enable }
+    }
+    if (enable && !hasOffsets)
+      context.warn(
+        `${group} has committed no offset, and is protected only once it has. Broadcasting consumers commit none.`
+      )
+  },
+  text: ({ brokerAddr, group, isProtected }) =>
+    `The backlog of ${group} is ${isProtected ? '' : 'not '}protected at ${brokerAddr}.\n`
+})
+
+export const releaseBacklog = command({
+  name: 'releaseBacklog',
+  description: "Let retention delete a consumer group's backlog in one topic, until protectBacklog",
+  example: '-g shipping -t Orders',
+  options: { ...GROUP_OPTIONS, topic: required('t', 'topic') },
+  async *run(context, { group, cluster, topic }) {
+    // Light message queues and the retry topics of POP need no route.
+    if (!topic.startsWith('%') && (await routeOrNull(context, topic)) === null)
+      throw new CommandError(`there is no topic ${topic}`)
+    const changesOf = (released: readonly string[]): [string, string][] => [
+      [`+${RELEASED_ATTRIBUTE}`, [...new Set([...released, topic])].join(';')]
+    ]
+    for await (const brokerAddr of changeAttributes(context, cluster, group, changesOf))
+      yield { brokerAddr, group, topic }
+  },
+  text: ({ brokerAddr, group, topic }) =>
+    `Retention at ${brokerAddr} may delete the messages of ${topic} that ${group} has not consumed.\n`
+})
+
+/** Changes a group at each broker group that has it or its offsets, and yields their addresses. */
+async function* changeAttributes(
+  context: CommandContext,
+  cluster: string | null,
+  groupName: string,
+  changesOf: (released: readonly string[]) => [string, string][]
+): AsyncGenerator<string> {
+  const { topics } = context.admin
+  const addresses = (await context.groups(cluster)).map(each => anyAddress(each)!)
+  let isKnown = false
+  yield* atEach(context, addresses, async function* (address) {
+    const present = (await topics.groups(address)).get(groupName)
+    if (present === undefined && !(await hasGroupState(context, address, groupName))) return
+    isKnown = true
+    const config = present ?? SubscriptionGroupConfig.of({ groupName })
+    const changes = changesOf(releasedTopics(config.attributes.get(RELEASED_ATTRIBUTE)))
+    await topics.putGroup(address, { ...config, attributes: new Map(changes) })
+    yield address
+  })
+  if (!isKnown) throw new CommandError(`there is no consumer group ${groupName}`)
+}

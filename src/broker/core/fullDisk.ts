@@ -1,0 +1,31 @@
+import { bytesText } from '../../platform/index.ts'
+import type { CoreContext } from './context.ts'
+
+/** Returns this member's disk usage, why retention does not free it, and the remedy. */
+export function fullDiskText(broker: Pick<CoreContext, 'store' | 'config'>): string {
+  const { isFull, usedPercent, freeBytes } = broker.store.diskUsage
+  const usage = `${usedPercent} % used, ${bytesText(freeBytes)} free`
+  return `${usage}${isFull ? '' : ' on this member'}. ${causeOf(broker)}`
+}
+
+function causeOf({ store, config }: Pick<CoreContext, 'store' | 'config'>): string {
+  const { isFull, foreignBytes, trimTo } = store.diskUsage
+  const blocker = store.raft.ready ? store.retention.backlogs.blocker : null
+  if (blocker !== null) {
+    const { topic, group } = blocker
+    return `The protected group ${group} has not consumed ${topic}: start it, or give up its oldest messages with mqadmin releaseBacklog -g ${group} -t ${topic}`
+  }
+  if (foreignBytes > 0 && trimTo === 0)
+    return `Other programs use ${bytesText(foreignBytes)}: delete their files, or raise diskSpaceWarningLevelRatio`
+  if (store.tiered.blocker !== null)
+    return `Segments that are not in tiered storage stay, because ${store.tiered.blocker}`
+  if (config.settings.cleanFileForcibly === false)
+    return 'Unexpired messages may not be deleted: shorten fileReservedTime, or allow it with cleanFileForciblyEnable'
+  const { total } = store.tables.compacted.usage
+  const { startPosition, committedPosition } = store.raft.log
+  if (2 * total > committedPosition - startPosition)
+    return `It is full of last values of compacted topics (${total} bytes), which are never deleted: add disk space, or delete such a topic`
+  return isFull
+    ? 'If retention does not free it within seconds, add disk space'
+    : 'mqadmin raftStatus shows the full disks'
+}

@@ -1,0 +1,138 @@
+// tier: default
+/** What a disk that holds less than `fileReservedTime` of traffic deletes, with default settings. */
+import t from 'tap'
+import { RequestCode, ResponseCode } from '../../../src/protocol/index.ts'
+import { type SimulatedGroups, withGroups } from '../cluster/exchange/simulatedGroups.ts'
+import { fixtureOf, RESERVED_MS, SEGMENT_BYTES, SMALL } from './retentionFixture.ts'
+
+const DISK_SEGMENTS = 24
+const MESSAGES_PER_SEGMENT = 3
+const BODY = 'x'.repeat(SEGMENT_BYTES / MESSAGES_PER_SEGMENT - 1_000)
+
+async function onSmallDisk(c: SimulatedGroups) {
+  c.machine('a').disk.shownBytes = DISK_SEGMENTS * SEGMENT_BYTES
+  const fixture = await fixtureOf(c)
+  return {
+    ...fixture,
+    /** Sends this many disks of `Filler`, a message a second. Resolves to the first rejection. */
+    async pour(disks: number): Promise<Error | null> {
+      for (let n = 0; n < disks * DISK_SEGMENTS * MESSAGES_PER_SEGMENT; n++) {
+        const error = await fixture.send('Filler', BODY).then(
+          () => null,
+          (error: Error) => error
+        )
+        if (error !== null) return error
+        await c.pause(1_000)
+      }
+      return null
+    }
+  }
+}
+
+t.test(
+  'consumers without offsets stop no send, and raise no condition about a backlog',
+  withGroups(SMALL, async (t, c) => {
+    const { send, request, pour, finding } = await onSmallDisk(c)
+    const consumerOf = (groupName: string, messageModel: string) => ({
+      ...{ groupName, messageModel, consumeType: 'CONSUME_PASSIVELY' },
+      subscriptionDataSet: [{ topic: 'T', subString: '*' }]
+    })
+    const consumerDataSet = [consumerOf('Cache', 'BROADCASTING')]
+    await request(RequestCode.HEART_BEAT, {}, { clientID: 'c', consumerDataSet })
+    t.match(await c.run('protectBacklog -g Cache'), 'Broadcasting consumers commit none')
+    await send('T', 'handled')
+    t.equal(await pour(1.5), null)
+    for (const name of ['backlogHoldsLog', 'backlogAtRisk', 'backlogFillsDisk'])
+      t.equal(await finding(name), undefined)
+  })
+)
+
+t.test(
+  'each group is named with the time left, and then loses its oldest messages',
+  withGroups(SMALL, async (t, c) => {
+    const { store, send, commit, pour, finding } = await onSmallDisk(c)
+    for (const group of ['G', 'H', 'Given']) await commit(group, 'T', 0)
+    await send('T', 'owed')
+    await pour(0.3)
+    t.equal(await finding('backlogAtRisk'), undefined)
+    await pour(0.3)
+    t.match(await finding('backlogAtRisk'), /^T \(G\): about 1 min left, or \d+\.\d KiB; T \(H\): /)
+    t.match(await finding('backlogAtRisk'), 'T (Given)')
+    await c.run('releaseBacklog -g Given -t T')
+    await store.cleanExpired()
+    t.notMatch(await finding('backlogAtRisk'), 'Given')
+    t.equal(store.losses.of('disk'), null)
+    t.equal(await pour(0.6), null)
+    t.match(await finding('deletedUnconsumed'), '1 of T (G, H, Given)')
+    t.equal(await finding('backlogAtRisk'), undefined)
+  })
+)
+
+t.test(
+  'a protected backlog stops sends, also after its time and a restart, until the advice is run',
+  withGroups(SMALL, async (t, c) => {
+    const before = await onSmallDisk(c)
+    await c.run('updateSubGroup -c C -g G -r 3')
+    await before.commit('G', 'T', 0)
+    await before.send('T', 'owed')
+    await c.run('protectBacklog -g G')
+    before.store.configure({ fileReservedMs: RESERVED_MS, cleanFileForcibly: true })
+    await before.pour(0.6)
+    t.match(await before.finding('backlogFillsDisk'), /^T \(G\): about 1 min left/)
+    t.match(await before.pour(1), { responseCode: ResponseCode.SERVICE_NOT_AVAILABLE })
+    await before.broker.stop()
+    await c.kill('a')
+    const { broker, bodies, pour } = await onSmallDisk(c)
+    await c.pause(2_000)
+    t.strictSame(await bodies('T', 'G'), ['owed'])
+    const remark = (await pour(1))!.message
+    t.match(remark, /The disk is full: 9\d % used, \d+\.\d KiB free\. The protected group G has/)
+    await c.run(/mqadmin (releaseBacklog \S+ \S+ \S+ \w+)/.exec(remark)![1]!)
+    await c.pause(5_000)
+    t.equal(await pour(1), null)
+    t.equal(broker.groups.find('G')?.retryMaxTimes, 3, 'the commands keep its other settings')
+  })
+)
+
+t.test(
+  'a release ends the protection of one topic, until the group is protected again',
+  withGroups({ ...SMALL, protectUnconsumedMessages: 'true' }, async (t, c) => {
+    const { store, send, commit, fail } = await fixtureOf(c)
+    const protectedTopics = async () =>
+      (await store.retention.undeletable()).backlogs.map(({ topic }) => topic)
+    for (const topic of ['T', 'Filler']) {
+      await send(topic, 'owed')
+      for (const group of ['G', 'TOOLS_CONSUMER']) await commit(group, topic, 0)
+    }
+    await fail('G', 'T', 0, 1)
+    await c.until(() => store.queues.maxOffset('%RETRY%G', 0) === 1)
+    t.strictSame(await protectedTopics(), ['T', 'Filler', '%RETRY%G'])
+    for (const topic of ['T', '%RETRY%G']) await c.run(`releaseBacklog -g G -t ${topic}`)
+    t.strictSame(await protectedTopics(), ['Filler'])
+    await c.run('protectBacklog -g G')
+    t.strictSame(await protectedTopics(), ['T', 'Filler', '%RETRY%G'])
+    await c.run('protectBacklog -g G -e false')
+    t.strictSame(await protectedTopics(), [])
+    t.match(await c.run('protectBacklog -g Typo', 1), 'there is no consumer group Typo')
+    t.match(await c.run('releaseBacklog -g G -t Typo', 1), 'there is no topic Typo')
+  })
+)
+
+t.test(
+  'lite topics are protected with their group, and a mere subscription is not',
+  withGroups({ ...SMALL, protectUnconsumedMessages: 'true' }, async (t, c) => {
+    const { broker, store, send } = await fixtureOf(c)
+    await broker.groups.preSubscriber.record(broker.term, 'Early', ['New'])
+    await c.run('updateTopic -c C -r 1 -w 1 -t New')
+    await c.run('updateTopic -c C -r 1 -w 1 -t Chats -a +message.type=LITE')
+    const attributes = '+lite.bind.topic=Chats,+lite.sub.wildcard=true'
+    await c.run(`updateSubGroup -c C -g All --attributes ${attributes}`)
+    await send('New', 'm')
+    await send('Chats', 'm', { __LITE_TOPIC: 'chat' })
+    const { backlogs } = await store.retention.undeletable()
+    t.strictSame(
+      backlogs.map(({ topic, group }) => [topic, group]),
+      [['Chats', 'All']]
+    )
+  })
+)
