@@ -187,7 +187,7 @@ export interface RaftOptions {
    * Returns the disk usage ratio above which only commands are accepted. Called at every check.
    * Default 0.9.
    */
-  diskRejectRatio?: () => number
+  diskRejectRatio?: (diskBytes: number) => number
   /** `raftElectionTimeoutMillis`, from which all timings are derived. Default 1000. */
   electionTimeoutMs?: number
   /** Replaces single timings, for tests. */

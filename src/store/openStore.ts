@@ -31,6 +31,7 @@ import { QueueFiles } from './queues/queueFiles.ts'
 import { QueueTable } from './queues/queueTable.ts'
 import type { PullLimits } from './read/pull.ts'
 import { DEFAULT_PULL_LIMITS } from './read/reader.ts'
+import { DISK_FORCE_PERCENT, DISK_FULL_PERCENT, fullPercentOf } from './retention/diskUsage.ts'
 import type { RetentionSettings } from './retention/retention.ts'
 import { WritableStore } from './store.ts'
 import { lockRealStore, type StoreLock } from './storeLock.ts'
@@ -39,7 +40,6 @@ import { createTables } from './tables/tables.ts'
 
 const HOUR_MS = 3_600_000
 const CONSUME_QUEUE_FILE_BYTES = 6_000_000
-const DISK_FULL_PERCENT = 90
 const SCRUB_BYTES_PER_SECOND = 8 * 1024 * 1024
 /**
  * RocketMQ's default messageDelayLevel: 1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h.
@@ -112,7 +112,7 @@ function persistentOf(options: StoreOptions, onInstall = (): void => {}): Persis
       fileReservedMs: options.fileReservedMs ?? 72 * HOUR_MS,
       deleteWhenHours: options.deleteWhenHours ?? [4],
       diskMaxUsedPercent: options.diskMaxUsedPercent ?? 75,
-      diskForcePercent: options.diskForcePercent ?? 85,
+      diskForcePercent: options.diskForcePercent ?? DISK_FORCE_PERCENT,
       diskFullPercent: options.diskFullPercent ?? DISK_FULL_PERCENT,
       cleanFileForcibly: options.cleanFileForcibly ?? null,
       protectsAllGroups: options.protectsAllGroups ?? false,
@@ -327,7 +327,7 @@ async function openWithState(
   })
   const raftOptions: RaftOptions = {
     // Use one threshold for this node's own rejections and for what it reports to the leader.
-    diskRejectRatio: () => persistent.retention.diskFullPercent / 100,
+    diskRejectRatio: diskBytes => fullPercentOf(persistent.retention, diskBytes) / 100,
     ...options.raft,
     platform,
     logger,

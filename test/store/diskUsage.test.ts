@@ -119,6 +119,27 @@ t.test("the log's capacity is limited by its own disk and by those of a majority
   }
 })
 
+t.test('with the defaults, a large disk is full only if few bytes are left', async t => {
+  const GIB = 2 ** 30
+  for (const [diskFullPercent, otherGib, logGib, ...expected] of [
+    [90, 455, 0, 0, false, false],
+    [90, 455, 38, 0, true, false],
+    [90, 455, 40, 1.75, true, false],
+    [90, 455, 41.5, 3.25, true, true],
+    [90, 0, 426, 1, true, false],
+    [90, 0, 490, 65, true, false],
+    [90, 497, 0, 0, true, true],
+    [89, 455, 0, 0, true, true]
+  ] as const) {
+    const member = new Member()
+    member.totalBytes = 500 * GIB
+    member.settings.diskFullPercent = diskFullPercent
+    const [trimmed, , isFull] = await member.check(logGib * GIB, otherGib * GIB)
+    const trimmedGib = Number((Number(trimmed) / GIB).toFixed(2))
+    t.strictSame([trimmedGib, member.usage.isNearlyFull, isFull], expected, `${otherGib}+${logGib}`)
+  }
+})
+
 t.test('nothing is deleted if that cannot help', async t => {
   t.strictSame(await new Member().check(300, 8500), [300, 0, false])
   t.strictSame(await new Member().check(300, 8501), [0, 8501, false])

@@ -6,7 +6,7 @@ export const conditionsCodes: LogCodes = {
     level: 'error',
     summary: 'The disk is full (`diskFull`).',
     remedy:
-      'Delete other files from the disk, enlarge it, or shorten `fileReservedTime`. A member counts as full above `diskSpaceWarningLevelRatio`.'
+      'Delete other files from the disk, enlarge it, or shorten `fileReservedTime`. A member counts as full above `diskSpaceWarningLevelRatio`; with its default, only if less than 4 GiB are free.'
   },
   LMQ4002: {
     level: 'warn',

@@ -49,12 +49,12 @@ export const storeKeys = {
   diskSpaceCleanForciblyRatio: intKey(
     85,
     'now',
-    'Disk usage above which segments are deleted early, as far as cleanFileForciblyEnable allows, percent; clamped to 30 to 98.'
+    'Disk usage above which segments are deleted early, as far as cleanFileForciblyEnable allows, percent; clamped to 30 to 98. With both defaults, the files that preceded the store do not count while 6 GiB are free.'
   ),
   diskSpaceWarningLevelRatio: intKey(
     90,
     'now',
-    'Disk usage above which sends are rejected, percent; clamped to 35 to 99.'
+    'Disk usage above which sends are rejected, percent; clamped to 35 to 99. With the default, less than 4 GiB must be free too.'
   ),
   cleanFileForciblyEnable: stringKey(
     '',

@@ -29,13 +29,15 @@ export class DiskWatch {
   readonly #platform: Platform
   readonly #log: RaftLog
   readonly #directory: string
-  readonly #rejectRatio: () => number
+  readonly #rejectRatio: (diskBytes: number) => number
   readonly #host: WatchHost
   #latencyMs = 0
   #full = false
   #level: DiskLevel = 'ok'
   #hasSpace = true
+  #totalBytes = 0
   #freePermille = 1000
+  #usedRatio = 0
   #hasReserve = true
   /** Position beyond which the log would use the reserve, by the last reading. */
   #reservePosition = Number.POSITIVE_INFINITY
@@ -49,7 +51,7 @@ export class DiskWatch {
     platform: Platform,
     log: RaftLog,
     directory: string,
-    rejectRatio: () => number,
+    rejectRatio: (diskBytes: number) => number,
     host: WatchHost
   ) {
     this.#platform = platform
@@ -109,6 +111,8 @@ export class DiskWatch {
     // Some file systems do not report their size. Then only a failed write shows that the disk is
     // full.
     if (totalBytes > 0) {
+      this.#totalBytes = totalBytes
+      this.#usedRatio = 1 - freeBytes / totalBytes
       this.#freePermille = Math.floor((freeBytes * 1000) / totalBytes)
       const spareBytes = freeBytes - reserveBytesOf(totalBytes)
       this.#hasReserve = spareBytes >= 0
@@ -135,7 +139,7 @@ export class DiskWatch {
     const needsReserve = this.#log.endPosition + this.#appendBytes > this.#reservePosition
     if (needsReserve && this.#hasReserve && this.#host.isBehind())
       return this.#log.queuedBytes > 0 || this.#host.mayFreeSpace() ? 'freeing' : 'full'
-    if (1 - this.#freePermille / 1000 <= this.#rejectRatio()) return 'ok'
+    if (this.#usedRatio <= this.#rejectRatio(this.#totalBytes)) return 'ok'
     if (this.#host.mayFreeSpace()) return this.#hasReserve ? 'freeing' : 'full'
     return !this.#hasReserve && this.#host.awaitsState() ? 'full' : 'reject'
   }

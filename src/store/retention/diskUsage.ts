@@ -6,6 +6,7 @@
  */
 import { join } from 'node:path'
 import {
+  bytesText,
   type Clock,
   type Disk,
   type DiskSpace,
@@ -28,10 +29,23 @@ const NOISE_FRACTION = 0.002
 /** A disk counts as smaller than the group's if it has less than this fraction of their size. */
 const SMALLER_FRACTION = 0.8
 const MIB = 1024 * 1024
+/** The defaults of `DiskUsageSettings`, with which the free bytes count too. */
+export const DISK_FORCE_PERCENT = 85
+export const DISK_FULL_PERCENT = 90
+/** By default, sends are accepted while this much is free: four segments of the usual size. */
+const FULL_FREE_BYTES = 4_096 * MIB
+/** By default, the log is trimmed at the latest when this much is free. */
+const FORCE_FREE_BYTES = 6_144 * MIB
 
 export interface DiskUsageSettings {
   diskForcePercent: number
   diskFullPercent: number
+}
+
+/** Returns the usage of a disk of this size above which sends are rejected, percent. */
+export function fullPercentOf({ diskFullPercent }: DiskUsageSettings, totalBytes: number): number {
+  if (diskFullPercent !== DISK_FULL_PERCENT) return diskFullPercent
+  return Math.max(diskFullPercent, 100 - (100 * FULL_FREE_BYTES) / totalBytes)
 }
 
 export interface DiskUsageHost {
@@ -58,6 +72,8 @@ export interface DiskUsageView {
   readonly usedPercent: number
   /** Files that can still be created; infinite if the file system has no such limit. */
   readonly freeInodes: number
+  /** Whether the usage has reached the mark at which the log is trimmed. */
+  readonly isNearlyFull: boolean
   /** Whether this node rejects sends. */
   readonly isFull: boolean
   /**
@@ -91,6 +107,8 @@ export class DiskUsage implements DiskUsageView {
   /** Monotonic times after which the files may, and must, be measured again, ms. */
   #measureMs = { may: 0, must: 0 }
   #totalBytes = 0
+  /** `usedPercent` without rounding: one percent of a large disk is many segments. */
+  #percent = 0
   /** Bytes of other files that count against the disk's capacity. */
   #baselineBytes = 0
   /** Bytes of other files that were added later. */
@@ -105,29 +123,43 @@ export class DiskUsage implements DiskUsageView {
     this.#settings = settings
   }
 
+  get #fullPercent(): number {
+    return fullPercentOf(this.#settings, this.#totalBytes)
+  }
+
+  /** By default, it leaves its share of the space that other files have left for the store. */
+  get #forcePercent(): number {
+    const { diskForcePercent, diskFullPercent } = this.#settings
+    if (diskForcePercent !== DISK_FORCE_PERCENT || diskFullPercent !== DISK_FULL_PERCENT)
+      return diskForcePercent
+    const shareBytes = ((this.#totalBytes - this.#baselineBytes) * (100 - diskForcePercent)) / 100
+    const freeBytes = Math.max(FORCE_FREE_BYTES, shareBytes)
+    return Math.max(diskForcePercent, 100 - (100 * freeBytes) / this.#totalBytes)
+  }
+
+  /** A tenth of the space that is free when sends are rejected, percent. */
+  get #stepPercent(): number {
+    return (100 - this.#fullPercent) / 10
+  }
+
   /** Bytes between the size at which the log is trimmed and that at which sends are rejected. */
   get marginBytes(): number {
-    const { diskForcePercent, diskFullPercent } = this.#settings
-    return (this.#totalBytes * Math.max(0, diskFullPercent - diskForcePercent)) / 100
+    return (this.#totalBytes * Math.max(0, this.#fullPercent - this.#forcePercent)) / 100
   }
 
   get capacityBytes(): number {
     if (this.#totalBytes === 0) return Number.POSITIVE_INFINITY
-    return Math.max(
-      0,
-      (this.#totalBytes * this.#settings.diskFullPercent) / 100 - this.#baselineBytes
-    )
+    return Math.max(0, (this.#totalBytes * this.#fullPercent) / 100 - this.#baselineBytes)
   }
 
   get hasOnlyReserve(): boolean {
     const node = this.#host.node()
     if (!this.isFull && node.hasDiskSpace) return false
-    const { diskForcePercent, diskFullPercent } = this.#settings
-    const percentMax = (diskFullPercent + 100) / 2
+    const percentMax = (this.#fullPercent + 100) / 2
     // The disks of a majority may be smaller than this one.
     const excessBytes = Math.max(0, this.requiredStart - node.log.startPosition)
-    const reserveBytes = (this.#majorityDiskBytes * (percentMax - diskForcePercent)) / 100
-    return this.usedPercent <= percentMax && excessBytes <= Math.max(0, reserveBytes)
+    const reserveBytes = (this.#majorityDiskBytes * (percentMax - this.#forcePercent)) / 100
+    return this.#percent <= percentMax && excessBytes <= Math.max(0, reserveBytes)
   }
 
   /**
@@ -137,8 +169,8 @@ export class DiskUsage implements DiskUsageView {
    * Deleting takes time, and needs the rest.
    */
   get mustTrimAtOnce(): boolean {
-    const { diskForcePercent, diskFullPercent } = this.#settings
-    return this.isLowOnSpace && this.usedPercent > (3 * diskForcePercent + diskFullPercent) / 4
+    const quarterPercent = (3 * this.#forcePercent + this.#fullPercent) / 4
+    return this.isLowOnSpace && this.#percent > quarterPercent
   }
 
   /**
@@ -153,7 +185,11 @@ export class DiskUsage implements DiskUsageView {
   }
 
   get isLowOnSpace(): boolean {
-    return this.usedPercent > this.#settings.diskForcePercent
+    return this.#percent > this.#forcePercent
+  }
+
+  get isNearlyFull(): boolean {
+    return this.#percent > this.#forcePercent - this.#stepPercent
   }
 
   /**
@@ -167,15 +203,16 @@ export class DiskUsage implements DiskUsageView {
     this.#totalBytes = totalBytes
     this.freeBytes = freeBytes
     this.freeInodes = space.freeInodes ?? Number.POSITIVE_INFINITY
-    this.usedPercent = totalBytes === 0 ? 0 : Math.ceil((1 - freeBytes / totalBytes) * 100)
+    this.#percent = totalBytes === 0 ? 0 : (1 - freeBytes / totalBytes) * 100
+    this.usedPercent = Math.ceil(this.#percent)
     if (!this.isLowOnSpace) this.foreignBytes = this.trimTo = 0
     this.#evaluateFull()
     if (thorough && totalBytes > 0) {
       this.#compareSize(totalBytes)
       const { startPosition, committedPosition } = node().log
       const isTrimComplete = this.#isTrimCompleteAt(startPosition)
-      const isNearlyFull = this.usedPercent >= this.#settings.diskFullPercent - 1
-      this.lacksSpace = isTrimComplete && (isNearlyFull || !node().hasDiskSpace)
+      const isAboutToFill = this.#percent > this.#fullPercent - 2 * this.#stepPercent
+      this.lacksSpace = isTrimComplete && (isAboutToFill || !node().hasDiskSpace)
       await this.#evaluateLog(space)
       if (isTrimComplete) this.#measureCapacity(space, committedPosition - startPosition)
     }
@@ -185,22 +222,26 @@ export class DiskUsage implements DiskUsageView {
   #measureCapacity({ totalBytes, freeBytes }: DiskSpace, logBytes: number): void {
     const smallestBytes = Math.min(totalBytes, this.#majorityDiskBytes || totalBytes)
     const otherBytes = totalBytes - freeBytes - this.#addedBytes - logBytes
-    this.logCapacityBytes = (smallestBytes * this.#settings.diskForcePercent) / 100 - otherBytes
+    this.logCapacityBytes = (smallestBytes * this.#forcePercent) / 100 - otherBytes
   }
 
   #evaluateFull(): void {
     const { logger, directory } = this.#host
     const percent = this.usedPercent
-    const { diskFullPercent } = this.#settings
+    const fullPercent = this.#fullPercent
     // Between the two watermarks the state is unchanged, unless no deletion will reach the lower
     // one.
     const isLasting = this.trimTo === 0 ? this.foreignBytes > 0 : this.requiredStart === 0
-    const staysLow = isLasting && percent < diskFullPercent
-    const isFull = percent > diskFullPercent || (this.isFull && this.isLowOnSpace && !staysLow)
+    const staysLow = isLasting && this.#percent <= fullPercent - this.#stepPercent
+    const isFull = this.#percent > fullPercent || (this.isFull && this.isLowOnSpace && !staysLow)
     if (isFull === this.isFull) return
     this.isFull = isFull
     if (isFull)
-      logger.error('LMQ2032: The disk is full: sends are rejected', { directory, percent })
+      logger.error('LMQ2032: The disk is full: sends are rejected', {
+        directory,
+        percent,
+        free: bytesText(this.freeBytes)
+      })
     else logger.info('The disk has free space again: sends are accepted', { percent })
   }
 
@@ -239,7 +280,7 @@ export class DiskUsage implements DiskUsageView {
     const newBytes = otherBytes - this.#baselineBytes
     this.#addedBytes = newBytes
     if (!this.isLowOnSpace) return
-    const limitBytes = (after.totalBytes * this.#settings.diskForcePercent) / 100
+    const limitBytes = (after.totalBytes * this.#forcePercent) / 100
     const missingBytes = Math.ceil(usedBytes - newBytes - limitBytes)
     // The disk would be too full even without the log.
     const cannotFreeEnough = missingBytes > node().log.committedPosition - startPosition

@@ -1,6 +1,7 @@
 // tier: default
 /** What a disk that holds less than `fileReservedTime` of traffic deletes, with default settings. */
 import t from 'tap'
+import { findings } from '../../../src/broker/admin/conditions/index.ts'
 import { RequestCode, ResponseCode } from '../../../src/protocol/index.ts'
 import { type SimulatedGroups, withGroups } from '../cluster/exchange/simulatedGroups.ts'
 import { fixtureOf, RESERVED_MS, SEGMENT_BYTES, SMALL } from './retentionFixture.ts'
@@ -91,6 +92,30 @@ t.test(
     await c.pause(5_000)
     t.equal(await pour(1), null)
     t.equal(broker.groups.find('G')?.retryMaxTimes, 3, 'the commands keep its other settings')
+  })
+)
+
+t.test(
+  'a disk with 45 of 500 GiB free accepts sends, and raises no condition',
+  withGroups(SMALL, async (t, c) => {
+    Object.assign(c.machine('a').disk, { shownBytes: 500 * 2 ** 30, foreignBytes: 455 * 2 ** 30 })
+    const { broker, send } = await fixtureOf(c)
+    await t.resolves(send('T', 'm'))
+    await c.pause(11_000)
+    await t.resolves(send('T', 'm'))
+    t.strictSame(await findings(broker), [])
+  })
+)
+
+t.test(
+  'cleanFileForciblyEnable=false rejects sends until it is unset',
+  withGroups({ ...SMALL, cleanFileForciblyEnable: 'false' }, async (t, c) => {
+    const { store, pour } = await onSmallDisk(c)
+    t.match((await pour(1))?.message, 'allow it with cleanFileForciblyEnable')
+    t.equal(store.tables.trim.position, 0)
+    await c.run('updateBrokerConfig -c C -k cleanFileForciblyEnable -v true')
+    await c.pause(5_000)
+    t.equal(await pour(0.3), null)
   })
 )
 

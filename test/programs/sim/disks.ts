@@ -41,7 +41,7 @@ export class Disks {
     const totalBytes = disk.shownBytes ?? SHOWN_DISK_BYTES
     const overBytes = random.chance(0.8)
       ? random.between(0, 1) * this.#group.plan.segmentBytes
-      : 0.1 * totalBytes
+      : (1 - FORCE_SHARE) * totalBytes - Math.min(0.05 * totalBytes, 2 ** 30)
     disk.foreignBytes = Math.ceil(
       Math.max(0, FORCE_SHARE * totalBytes - disk.usedBytes()) + overBytes
     )

@@ -1,3 +1,4 @@
+import { bytesText } from '../../../platform/index.ts'
 import { quarantinedText } from '../../../protocol/index.ts'
 import type { MemberStatus } from '../../../raft/index.ts'
 import type { LossCause } from '../../../store/index.ts'
@@ -74,10 +75,10 @@ export const conditions: readonly Condition[] = [
     name: 'diskFillsUp',
     severity: 'warning',
     says: 'The disk is nearly full',
-    find({ store, config }) {
-      const { usedPercent } = store.diskUsage
-      const isActive = usedPercent >= config.settings.diskForcePercent && !isFull(store)
-      return isActive ? `${usedPercent} %` : null
+    find({ store }) {
+      const { isNearlyFull, usedPercent, freeBytes } = store.diskUsage
+      const isActive = isNearlyFull && !isFull(store)
+      return isActive ? `${usedPercent} % used, ${bytesText(freeBytes)} free` : null
     }
   },
   {
