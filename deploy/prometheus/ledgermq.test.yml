@@ -80,7 +80,7 @@ tests:
   - name: full disks, lost messages and a shared broker name alert until they are over
     interval: 15s
     input_series:
-      - { series: 'ledgermq_condition{cluster="C", node_id="b", instance="n0", condition="otherFilesFillDisk", severity="warning", says="Files of other programs fill the disk; no messages are deleted to make space for them"}', values: '0x8 1x20 0x20' }
+      - { series: 'ledgermq_condition{cluster="C", node_id="b", instance="n0", condition="otherFilesFillDisk", severity="warning", says="Files of other programs fill the disk"}', values: '0x8 1x20 0x20' }
       - { series: 'ledgermq_condition{cluster="C", node_id="b", instance="n0", condition="diskTooSmall", severity="warning", says="The disk is smaller than the others'', and too small for the group''s log"}', values: '0x8 1x20 0x20' }
       - { series: 'ledgermq_condition{cluster="C", node_id="b", instance="n0", condition="retentionCutShort", severity="warning", says="Messages were deleted before fileReservedTime, because the disks are too small"}', values: '0x8 1x20 0x20' }
       - { series: 'ledgermq_condition{cluster="C", node_id="b", instance="n0", condition="deletedUnconsumed", severity="warning", says="Unconsumed messages were deleted to free disk space"}', values: '0x8 1x20 0x20' }
@@ -94,9 +94,9 @@ tests:
       - eval_time: 5m
         alertname: LedgerMQCondition
         exp_alerts:
-          - exp_labels: { severity: warning, cluster: C, node_id: b, instance: n0, condition: otherFilesFillDisk, says: 'Files of other programs fill the disk; no messages are deleted to make space for them' }
+          - exp_labels: { severity: warning, cluster: C, node_id: b, instance: n0, condition: otherFilesFillDisk, says: 'Files of other programs fill the disk' }
             exp_annotations:
-              summary: 'n0: Files of other programs fill the disk; no messages are deleted to make space for them'
+              summary: 'n0: Files of other programs fill the disk'
               action: &remedy 'mqadmin check has the details, docs/operating/monitoring.md the remedy.'
           - exp_labels: { severity: warning, cluster: C, node_id: b, instance: n0, condition: diskTooSmall, says: 'The disk is smaller than the others'', and too small for the group''s log' }
             exp_annotations:

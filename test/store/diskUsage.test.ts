@@ -81,7 +81,7 @@ t.test('the reserve of consumers ends with that of a majority of smaller disks',
   }
 })
 
-t.test('the log loses what exceeds the limit, not counting files that came later', async t => {
+t.test('the log loses what exceeds the limit, and makes room for a few later files', async t => {
   const member = new Member()
   for (const [logBytes, otherBytes, ...expected] of [
     [1000, 1000, 0, 0, false],
@@ -94,11 +94,14 @@ t.test('the log loses what exceeds the limit, not counting files that came later
     // Up to 0.2 % of the disk is not reported as foreign.
     [7500, 1020, 0, 0, false],
     [7500, 1021, 0, 21, false],
-    [7600, 2000, 100, 1000, true],
+    [7500, 1250, 0, 250, false],
+    [7500, 1251, 1, 251, false],
+    [7600, 2520, 1370, 1520, true],
+    [7600, 2521, 100, 1521, true],
     [7600, 1200, 100, 200, true],
     // No deletion will reach the lower limit, so sends resume below the upper one.
-    [7000, 2000, 0, 1000, true],
-    [6900, 2000, 0, 1000, false],
+    [6000, 3000, 0, 2000, true],
+    [5900, 3000, 0, 2000, false],
     [1000, 2000, 0, 0, false]
   ] as const)
     t.strictSame(await member.check(logBytes, otherBytes), expected, `${logBytes}+${otherBytes}`)

@@ -1,8 +1,8 @@
 /**
  * Evaluates how full this member's disk is, and what fills it. Files that have been next to the
  * store since its first start, such as the operating system, reduce the disk's capacity. Files that
- * were added later never cause unexpired messages to be deleted: the log is evaluated as if they
- * did not exist.
+ * were added later displace messages only to keep sends from being rejected, and only while they
+ * are small next to the log: a runaway program must not empty it.
  */
 import { join } from 'node:path'
 import {
@@ -28,6 +28,8 @@ const PAUSE_MS_MAX = 30_000
 const NOISE_FRACTION = 0.002
 /** A disk counts as smaller than the group's if it has less than this fraction of their size. */
 const SMALLER_FRACTION = 0.8
+/** Files that were added later may displace messages up to this fraction of the log's size. */
+const DISPLACING_FRACTION = 0.2
 const MIB = 1024 * 1024
 /** The defaults of `DiskUsageSettings`, with which the free bytes count too. */
 export const DISK_FORCE_PERCENT = 85
@@ -222,7 +224,16 @@ export class DiskUsage implements DiskUsageView {
   #measureCapacity({ totalBytes, freeBytes }: DiskSpace, logBytes: number): void {
     const smallestBytes = Math.min(totalBytes, this.#majorityDiskBytes || totalBytes)
     const otherBytes = totalBytes - freeBytes - this.#addedBytes - logBytes
-    this.logCapacityBytes = (smallestBytes * this.#forcePercent) / 100 - otherBytes
+    this.logCapacityBytes = this.#limitBytes(smallestBytes, logBytes) - otherBytes
+  }
+
+  /** Returns the space that all files except those added later may use before a trim. */
+  #limitBytes(totalBytes: number, logBytes: number): number {
+    const [force, full] = [this.#forcePercent, this.#fullPercent]
+    const limitBytes = (totalBytes * force) / 100
+    if (this.#addedBytes > logBytes * DISPLACING_FRACTION) return limitBytes
+    const lastPercent = Math.max(force, (force + full) / 2, full - 10 * this.#stepPercent)
+    return Math.min(limitBytes, (totalBytes * lastPercent) / 100 - this.#addedBytes)
   }
 
   #evaluateFull(): void {
@@ -280,10 +291,11 @@ export class DiskUsage implements DiskUsageView {
     const newBytes = otherBytes - this.#baselineBytes
     this.#addedBytes = newBytes
     if (!this.isLowOnSpace) return
-    const limitBytes = (after.totalBytes * this.#forcePercent) / 100
+    const logBytes = node().log.committedPosition - startPosition
+    const limitBytes = this.#limitBytes(after.totalBytes, logBytes)
     const missingBytes = Math.ceil(usedBytes - newBytes - limitBytes)
     // The disk would be too full even without the log.
-    const cannotFreeEnough = missingBytes > node().log.committedPosition - startPosition
+    const cannotFreeEnough = missingBytes > logBytes
     this.foreignBytes = cannotFreeEnough ? otherBytes : newBytes > noiseBytes ? newBytes : 0
     const needsSpace = missingBytes > 0 && !cannotFreeEnough
     this.trimTo = needsSpace ? startPosition + missingBytes : 0

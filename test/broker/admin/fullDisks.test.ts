@@ -108,6 +108,26 @@ t.test(
 )
 
 t.test(
+  'files of other programs stop sends only if retention cannot make up for them',
+  withGroups(SMALL, async (t, c) => {
+    const { store, pour } = await onSmallDisk(c)
+    const { disk } = c.machine('a')
+    await pour(1)
+    disk.foreignBytes = 0.08 * disk.shownBytes!
+    await c.pause(5_000)
+    t.equal(await pour(0.5), null)
+    const { position } = store.tables.trim
+    disk.foreignBytes = 0.5 * disk.shownBytes!
+    await c.pause(5_000)
+    t.match((await pour(0.1))?.message, /Other programs use \d+\.\d KiB: delete their files/)
+    t.ok(store.tables.trim.position <= position + SEGMENT_BYTES, 'they do not empty the log')
+    disk.foreignBytes = 0
+    await c.pause(5_000)
+    t.equal(await pour(0.1), null)
+  })
+)
+
+t.test(
   'cleanFileForciblyEnable=false rejects sends until it is unset',
   withGroups({ ...SMALL, cleanFileForciblyEnable: 'false' }, async (t, c) => {
     const { store, pour } = await onSmallDisk(c)

@@ -85,7 +85,7 @@ export const conditions: readonly Condition[] = [
     code: 'LMQ4003',
     name: 'otherFilesFillDisk',
     severity: 'warning',
-    says: 'Files of other programs fill the disk; no messages are deleted to make space for them',
+    says: 'Files of other programs fill the disk',
     find({ store }) {
       const { foreignBytes } = store.diskUsage
       return foreignBytes > 0 ? `${Math.ceil(foreignBytes / MIB)} MiB` : null
