@@ -16,8 +16,7 @@ export const conditionsCodes: LogCodes = {
   },
   LMQ4003: {
     level: 'warn',
-    summary:
-      'Files of other programs fill the disk (`otherFilesFillDisk`).',
+    summary: 'Files of other programs fill the disk (`otherFilesFillDisk`).',
     remedy:
       'Delete those files. If they must stay, delete the file `otherFiles` in `storePathRootDir`: the disk then counts as that much smaller.'
   },

@@ -53,6 +53,7 @@ export async function lossesOfTrim(
   only: string | null = null
 ): Promise<Loss[]> {
   const { clock, lookups, readable } = host
+  const { firstSelected } = host.activity()
   const losses: Loss[] = []
   const deleted = new Map<string, number>()
   const isTiered = range.from < host.tables.trim.position
@@ -76,6 +77,12 @@ export async function lossesOfTrim(
     const early = await lookups.offsetAt(queue, Math.max(start, range.early))
     deleted.set(name, (deleted.get(name) ?? 0) + count(from, to))
     const readers = all === null ? null : await atCursors(host, name, queue, all)
+    // A group does not lose the messages that its filter rejects.
+    for (const reader of readers ?? []) {
+      const [group, next] = [reader[0], Math.max(from, reader[1])]
+      const selected = next < to ? await firstSelected({ topic: name, queueId }, group, next) : next
+      if (selected > next) reader[1] = selected
+    }
     if (!isLight && to > early)
       losses.push({ cause: 'early', topic, groups: [], messages: count(early, to) })
     const expired = lagging(readers, from, early, count)
@@ -102,7 +109,7 @@ async function atCursors(
   topic: string,
   queue: ReadableQueue,
   readers: Readers
-): Promise<Readers> {
+): Promise<[group: string, offset: number][]> {
   const moved: [string, number][] = []
   for (const [group, offset] of readers) {
     const [cursor] = tables.collect('cursorOf', topic, group)

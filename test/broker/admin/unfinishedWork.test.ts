@@ -63,6 +63,11 @@ t.test(
     }).catch(() => {})
     await c.until(() => broker.holds.waitingAt(queue, 'G').length > 0)
     t.ok(await store.cleanExpired())
+    t.strictSame(
+      store.losses.of('expired')?.topics[0]?.groups,
+      ['TOOLS_CONSUMER'],
+      'G lost nothing'
+    )
     await pulling
   })
 )
