@@ -12,7 +12,7 @@ const USAGE = `Usage: scripts/suite.sh soak hours|year|quiet|report [options]
   hours    real processes with trims and faults (Linux)
     --minutes 120        its length
     --round-seconds 10   the time from one round of the load to the next
-    --disk-mb 112        each member's disk, of which the store may fill 30 %; 48 with --plain
+    --disk-mb 40         each member's disk; 24 with --plain
     --plain              ${PLAIN_HELP}
   year     one process with a moved clock, and one round each day
     --days 365           its length
@@ -30,7 +30,7 @@ const { values, positionals } = parseArgs({
   options: {
     minutes: { type: 'string', default: '120' },
     'round-seconds': { type: 'string', default: '10' },
-    'disk-mb': { type: 'string', default: process.argv.includes('--plain') ? '48' : '112' },
+    'disk-mb': { type: 'string', default: process.argv.includes('--plain') ? '24' : '40' },
     plain: { type: 'boolean' },
     days: { type: 'string', default: process.argv.includes('quiet') ? '30' : '365' },
     'per-kind': { type: 'string', default: '6' },

@@ -18,12 +18,8 @@ import { stateValues } from './state.ts'
 
 export const PORTS: GatewayPorts = { grpc: 8081, mqtt: 1883, amqp: 5672 }
 const SEGMENT_BYTES = 1_048_576
+/** Retention has its defaults: small disks cause the trims. */
 const SETTINGS = [
-  // The shortest `fileReservedTime` is an hour, so a small disk causes the trims instead.
-  'cleanFileForciblyEnable=true',
-  'diskSpaceCleanForciblyRatio=30',
-  // Nobody reads the second account's backlog, for whose sake the load would be rejected.
-  'protectUnconsumedMessages=false',
   // These would otherwise keep growing for longer than the run lasts.
   'autoDeleteUnusedStats=true',
   'tailCacheBytes=4194304'

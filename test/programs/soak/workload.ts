@@ -153,6 +153,10 @@ export class Workload {
       })
     ])
     await this.#until(() => this.checker.isComplete(), TIMEOUT_MS).catch(noop)
+    // Dead letters stay until they are resolved.
+    await this.#retrying(async () => {
+      for await (const letter of this.#mq.deadLetters(groupOf(Jobs).group)) await letter.discard()
+    })
     await this.#retrying(() => this.#mq.removeRepeatingJob(Jobs, `job-${round}`))
     for (const name of liteTopics) await this.#retrying(() => this.#chats.unsubscribeLite(name))
     await Promise.all([...consumers, visitor].map(client => client.close()))

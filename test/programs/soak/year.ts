@@ -47,8 +47,6 @@ export const SETTINGS = {
   tailCacheBytes: '1048576',
   flushDiskType: 'ASYNC_FLUSH',
   deleteWhen: Array.from({ length: 24 }, (_, hour) => String(hour).padStart(2, '0')).join(';'),
-  // The load never resolves its dead letters, which by default stay for ever.
-  deadLetterReservedTime: '168',
   // Adds the statistics that only metrics need.
   metricsExporterType: 'PROM',
   metricsPromExporterPort: '0'
