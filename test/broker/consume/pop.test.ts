@@ -422,7 +422,6 @@ t.test('pop, acknowledgement and redelivery', async t => {
     t.equal(await code({ queueId: 1 }), ResponseCode.INVALID_PARAMETER)
     t.equal(await code({}, 'NoSuch'), ResponseCode.TOPIC_NOT_EXIST)
     t.equal(await code({ expression: '||' }), ResponseCode.SUBSCRIPTION_PARSE_FAILED)
-    t.equal(await code({ bornMs: clock.wallMs() - 5_000 }), ResponseCode.POLLING_TIMEOUT)
     t.equal(await code({ invisibleMs: -1 }), ResponseCode.INVALID_PARAMETER)
     t.equal(await code({ invisibleMs: 2 ** 50 }), ResponseCode.INVALID_PARAMETER)
     t.equal(await code({ group: 'G'.repeat(250) }), ResponseCode.INVALID_PARAMETER)
@@ -789,6 +788,27 @@ t.test('a poll ends in time although the client’s clock is an hour ahead', asy
   t.equal((await client.pop('Ahead', { pollMs: 200, bornMs })).code, ResponseCode.POLLING_TIMEOUT)
   const asked = { consumerGroup: 'G', topic: 'Ahead', queueId: -1, bornTime: bornMs, pollTime: 200 }
   t.equal((await client.invoke(RequestCode.NOTIFICATION, asked)).extFields?.['hasMsg'], 'false')
+})
+
+t.test('a client whose clock is an hour behind gets messages, and its polls wait', async t => {
+  const { client } = await start(t)
+  await topic(client, 'Behind')
+  const bornMs = clock.wallMs() - 3_600_000
+  await sendAll(client, 'Behind', ['stored'])
+  t.match(await client.popped('Behind', { bornMs }), [{ body: 'stored' }])
+  const polled = client.popped('Behind', { bornMs, pollMs: 30_000 })
+  await untilPolled(client, 'Behind', 'G', 1)
+  await sendAll(client, 'Behind', ['awaited'])
+  t.match(await polled, [{ body: 'awaited' }])
+})
+
+t.test('pops and their retries work without timer messages', async t => {
+  const { broker, client } = await start(t)
+  broker.config.update([['timerWheelEnable', 'false']])
+  await topic(client, 'NoTimers')
+  await sendAll(client, 'NoTimers', ['0'])
+  t.match(await client.popped('NoTimers', { invisibleMs: 50 }), [{ body: '0' }])
+  t.match(await client.popped('NoTimers', { pollMs: 30_000 }), [{ message: { reconsumeTimes: 1 } }])
 })
 
 t.test('assignments', async t => {

@@ -19,10 +19,7 @@ import type { ConsumeContext } from '../context.ts'
 import type { Outcomes } from './mode.ts'
 import type { PopRequest } from './popRequest.ts'
 
-type Needs = Pick<ConsumeContext, 'config' | 'store' | 'topics' | 'groups' | 'filters'>
-
-/** A pop that arrives this long after its client's deadline is rejected as timed out, in ms. */
-const LATE_MS = 500
+type Needs = Pick<ConsumeContext, 'config' | 'topics' | 'groups' | 'filters'>
 
 interface ReadRequest {
   readonly group: string
@@ -83,22 +80,12 @@ function checkTopic(
  * topic, or the rejection.
  */
 export function checkPop(pop: PopRequest, broker: Needs): RemotingCommand | TopicSettings {
-  const { config, store } = broker
+  const { config } = broker
   const host = config.settings.publicHost
-  if (store.storeClock.wallMs() - pop.bornMs - pop.pollMs > LATE_MS)
-    return response(
-      ResponseCode.POLLING_TIMEOUT,
-      `the broker[${host}] pop message is timeout too much`
-    )
   if (pop.maxMsgNums > POP_MESSAGES_MAX)
     return response(
       ResponseCode.INVALID_PARAMETER,
       `the broker[${host}] pop message's num is greater than ${POP_MESSAGES_MAX}`
-    )
-  if (!config.values.timerWheelEnable)
-    return response(
-      ResponseCode.SYSTEM_ERROR,
-      `the broker[${host}] pop message is forbidden because timerWheelEnable is false`
     )
   const invisible = checkInvisible(pop.invisibleMs, broker)
   if (invisible !== null) return invisible

@@ -41,8 +41,6 @@ export class PopRequest implements RequestHead {
   readonly invisibleMs: number
   /** Maximum long-polling time in ms; 0 or less if the request must not be held. */
   readonly pollMs: number
-  /** The client's wall clock, ms. */
-  readonly bornMs: number
   /** Makes a group without an offset begin at the end of the queue. */
   readonly fromMax: FromMax
   /**
@@ -88,7 +86,7 @@ export class PopRequest implements RequestHead {
   filter: MessageFilter | null = null
   /** Set after its first check; null for gateways and lite topics, which have no filters. */
   member: PopMember | null = null
-  /** End of the hold, monotonic, ms. A client whose clock is ahead does not extend it. */
+  /** End of the hold, monotonic, ms. It ignores `bornTime`: the client's clock may be wrong. */
   deadlineMs: number
   /** Set while it is held: the log time at which a blocked queue is unblocked. */
   unblockAtMs = Number.POSITIVE_INFINITY
@@ -97,8 +95,7 @@ export class PopRequest implements RequestHead {
   constructor(
     request: RequestOf<'POP_MESSAGE' | 'NOTIFICATION'>,
     caller: Caller,
-    platform: Platform,
-    wallMs: number
+    platform: Platform
   ) {
     const { header } = request
     const nowMs = platform.clock.monotonicMs()
@@ -120,7 +117,6 @@ export class PopRequest implements RequestHead {
     this.maxMessages = bulk === null ? this.maxMsgNums : Math.min(bulk, BULK_POP_MESSAGES_MAX)
     this.invisibleMs = header.invisibleTime ?? 0
     this.pollMs = header.pollTime
-    this.bornMs = header.bornTime || wallMs
     const fromMax = (header.initMode ?? 0) !== 0
     this.fromMax = fromMax && (header.prefersFirst === true ? 'ifTrimmed' : true)
     this.fromNext = header.fromNext === true
@@ -142,8 +138,7 @@ export class PopRequest implements RequestHead {
     this.isRepeated = header.isRepeated === true
     this.startTimestamp = header.startTimestamp ?? null
     this.arrivedMs = nowMs
-    const ageMs = Math.max(caller.heldMs, wallMs - this.bornMs)
-    this.deadlineMs = nowMs + Math.min(this.pollMs - ageMs, POLL_MS_MAX)
+    this.deadlineMs = nowMs + Math.min(this.pollMs - caller.heldMs, POLL_MS_MAX)
   }
 
   /** The names of the retry topics that it may read. */

@@ -120,7 +120,7 @@ export class PopService implements Feature<ConsumeContext> {
   }
 
   #parse(request: PollRequest, caller: Caller): PopRequest {
-    const { platform, store, gate, modes } = this.#broker
+    const { platform, gate, modes } = this.#broker
     this.polls.record(request)
     for (const mode of modes.all) {
       const own = mode.subQueues?.parse(request, caller) ?? null
@@ -132,8 +132,7 @@ export class PopService implements Feature<ConsumeContext> {
       // The lite mode has claimed POP_LITE_MESSAGE.
       request as RequestOf<'POP_MESSAGE' | 'NOTIFICATION'>,
       caller,
-      platform,
-      store.storeClock.wallMs()
+      platform
     )
     if (!takes || pop.gateway === undefined) return pop
     // Heartbeats decide when the gateway's messages are redelivered, so they need permission.

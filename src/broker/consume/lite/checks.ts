@@ -9,25 +9,17 @@ import type { PopRequest } from '../delivery/popRequest.ts'
 import { liteGroupOf } from './liteGroup.ts'
 import type { Subscriber } from './subscribers.ts'
 
-/** A pop that arrives this long after its client's deadline is rejected as timed out, in ms. */
-const LATE_MS = 500
-
 /**
  * Checks a POP_LITE_MESSAGE in the order of `PopLiteMessageProcessor`. Returns the rejection, or
  * null.
  */
 export function checkLitePop(
   pop: PopRequest,
-  broker: Pick<ConsumeContext, 'config' | 'store' | 'topics' | 'groups'>
+  broker: Pick<ConsumeContext, 'config' | 'topics' | 'groups'>
 ): RemotingCommand | null {
-  const { config, store, topics, groups } = broker
+  const { config, topics, groups } = broker
   const host = config.settings.publicHost
   const { topic, group } = pop
-  if (store.storeClock.wallMs() - pop.bornMs - pop.pollMs > LATE_MS)
-    return response(
-      ResponseCode.POLLING_TIMEOUT,
-      `the broker[${host}] pop message is timeout too much`
-    )
   if ((config.settings.permission & TopicPerm.read) === 0)
     return response(ResponseCode.NO_PERMISSION, `the broker[${host}] pop message is forbidden`)
   if (pop.maxMsgNums > POP_MESSAGES_MAX)

@@ -163,10 +163,9 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
 
   /** Parses POP_LITE_MESSAGE, and the NOTIFICATION of a lite consumer (5.5.1). */
   parse(request: PollRequest, caller: Caller): PopRequest | null {
-    const { platform, store } = this.broker
     if (request.code === RequestCode.POP_MESSAGE) return null
     if (request.code === RequestCode.NOTIFICATION && !request.header.isLiteConsumer) return null
-    return new LitePopRequest(request, caller, platform, store.storeClock.wallMs())
+    return new LitePopRequest(request, caller, this.broker.platform)
   }
 
   override accepts(pop: PopRequest): boolean {

@@ -19,8 +19,7 @@ export class LitePopRequest extends PopRequest {
   constructor(
     request: RequestOf<'POP_LITE_MESSAGE' | 'NOTIFICATION'>,
     caller: Caller,
-    platform: Platform,
-    wallMs: number
+    platform: Platform
   ) {
     // Lite topics are not released when a gateway dies, so it is not named.
     const { gateway: _, ...fields }: FieldTexts<'NOTIFICATION'> = request.extFields ?? {}
@@ -33,12 +32,7 @@ export class LitePopRequest extends PopRequest {
       maxMsgNums,
       order: 'true'
     } satisfies FieldTexts<'NOTIFICATION'>
-    super(
-      typedRequest(RequestCode.NOTIFICATION, { ...request, extFields }),
-      caller,
-      platform,
-      wallMs
-    )
+    super(typedRequest(RequestCode.NOTIFICATION, { ...request, extFields }), caller, platform)
     this.clientId = request.header.clientId ?? missing(request.header, 'clientId')
     this.origin = { sender: clientOf(request, caller), caller }
   }
