@@ -118,6 +118,9 @@ t.test('disks that are not those of before', async t => {
       cpSync(backup, group.store('n1'), { recursive: true, preserveTimestamps: true })
       await group.boot('n1', 'n2')
       await waits(t, group, 'n1')
+      const checked = await group.mqadmin('check')
+      t.match(checked.text, /n1 may have lost entries.*mqadmin raftForceRecover -i n0 /)
+      t.notMatch(checked.text, /election is in progress|raftRestore/)
 
       const invoke = async (id: string, ...without: string[]): Promise<string> =>
         (await group.admin.brokers.raftForceRecover(group.address(id), without)).text

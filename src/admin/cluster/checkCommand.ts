@@ -202,8 +202,14 @@ async function checkGroup(
   if (trouble !== '')
     findings.push({ level: 1, text: `${brokerName}: ${selfId} ${trouble}`, next: showStatus })
   if (leaderId === '') {
-    const next = members.every(({ connected }) => connected) ? showStatus : START_MEMBERS
-    const reason = leaderless === '' ? '' : `: ${leaderless}`
+    // Only a recovering member knows that it withholds its vote.
+    const all = await Promise.all(
+      reached.map(address => context.admin.brokers.raftStatus(address).catch(() => null))
+    )
+    const recovering = all.find(each => each?.leaderless.includes('raftForceRecover'))
+    const next =
+      recovering || members.every(({ connected }) => connected) ? showStatus : START_MEMBERS
+    const reason = leaderless === '' ? '' : `: ${recovering?.leaderless ?? leaderless}`
     const slave = members.find(
       member => isSlave(member) && (member.connected || member.id === selfId)
     )

@@ -31,7 +31,7 @@ import { encodeConfiguration, type FileRange } from '../wire/index.ts'
 import { Driver } from './driver.ts'
 import type { DriverHost, DriverParts, TransferEnd } from './driverHost.ts'
 import { forceRecoveryRejection } from './forceRecovery.ts'
-import { bootstrapProblem, impairmentOf, leaderlessReason } from './leaderless.ts'
+import { impairmentOf, obstacleOf } from './leaderless.ts'
 import { replicationOf, termPositionsOf } from './replication.ts'
 import { continuesFrom } from './snapshots/installPlan.ts'
 import { countersOf, memberStatuses, peerStatuses } from './statuses.ts'
@@ -233,7 +233,7 @@ export class Node implements RaftNode {
       leaderId,
       electionTimeoutMs: core.electionTimeoutMs,
       sustainedSyncMs: log.sustainedLatencyMs(),
-      leaderless: leaderId === null ? (leaderlessReason(members) ?? bootstrapProblem(peers)) : null,
+      leaderless: leaderId === null ? obstacleOf(core, this.#options.selfId, members, peers) : null,
       leaderBrokerAddress: this.leaderBrokerAddress,
       commitIndex: core.commitIndex,
       behind: Math.max(0, core.leaderCommit - core.lastIndex),

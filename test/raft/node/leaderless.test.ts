@@ -34,6 +34,10 @@ function member(id: string, changes: Partial<MemberStatus> = {}): MemberStatus {
 t.test('why nobody leads', async t => {
   t.equal(leaderlessReason([]), null)
   t.equal(leaderlessReason(['n0', 'n1', 'n2'].map(id => member(id))), 'an election is in progress')
+  const twoOfThree = [member('n0'), member('n1'), member('n2', { connected: false })]
+  t.equal(leaderlessReason(twoOfThree), 'an election is in progress')
+  t.match(leaderlessReason(twoOfThree, 'n1'), /^n1 may have lost.*raftForceRecover -i n2 /)
+  t.equal(leaderlessReason(twoOfThree.slice(0, 2), 'n1'), 'an election is in progress')
   const gone = { connected: false, problem: 'certificate has expired' }
   t.equal(
     leaderlessReason([
