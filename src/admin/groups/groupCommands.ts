@@ -18,7 +18,7 @@ import { routeOrNull } from '../topics/topicQueries.ts'
 
 export const updateSubGroup = command({
   name: 'updateSubGroup',
-  description: 'Create a consumer group or change it',
+  description: 'Create a consumer group or change it; omitted options return to their defaults',
   example: '-c RaftCluster -g shipping -r 5',
   options: {
     ...TARGET,
@@ -80,7 +80,7 @@ function parseRetryPolicy(text: string): GroupRetryPolicy {
 
 export const deleteSubGroup = command({
   name: 'deleteSubGroup',
-  description: 'Delete a consumer group',
+  description: 'Delete a consumer group; with -c, also its pending retries and its dead letters',
   example: '-c RaftCluster -g shipping',
   options: {
     ...TARGET,

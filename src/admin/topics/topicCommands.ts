@@ -31,7 +31,7 @@ export function topicConfigText(config: TopicConfig): string {
 
 export const updateTopic = command({
   name: 'updateTopic',
-  description: 'Create a topic or change it',
+  description: 'Create a topic or change it; omitted options return to their defaults',
   example: '-c RaftCluster -t Orders -r 8 -w 8',
   options: {
     ...TARGET,

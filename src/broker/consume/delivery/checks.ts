@@ -99,7 +99,7 @@ export function checkPop(pop: PopRequest, broker: Needs): RemotingCommand | Topi
   if (!pop.order && !pop.leases && Buffer.byteLength(retryTopic) > TOPIC_NAME_BYTES_MAX)
     return response(
       ResponseCode.INVALID_PARAMETER,
-      `the name of the retry topic, ${retryTopic}, is longer than ${TOPIC_NAME_BYTES_MAX} bytes`
+      `the name of the retry topic, ${retryTopic}, is longer than ${TOPIC_NAME_BYTES_MAX} bytes: use a shorter group name`
     )
   return checkLiteGroup(pop, broker) ?? setFilter(pop, broker) ?? checked
 }
@@ -136,7 +136,7 @@ export function checkInvisible(
   if (invisibleMs >= 0 && invisibleMs <= longestMs) return null
   return response(
     ResponseCode.INVALID_PARAMETER,
-    `invisibleTime[${invisibleMs}] is illegal, it must be from 0 to ${longestMs} ms`
+    `invisibleTime[${invisibleMs}] is illegal, it must be from 0 to ${longestMs} ms (timerMaxDelaySec)`
   )
 }
 

@@ -30,9 +30,11 @@ export function topicRejection(
   if (problem !== null) return illegal(problem)
   if (priority === null) return null
   const noPriorities = featureProblem(settings, 'priority')
+  // Fewer queues would hide the messages of the others.
+  const queues = Math.max(10, topic?.readQueueNums ?? 0, topic?.writeQueueNums ?? 0)
   if (topic === undefined || noPriorities !== null)
     return illegal(
-      `the topic ${name} has no priorities: create one with a queue for each, as by topic('${name}', schema, { priorities: 10 }) or mqadmin updateTopic -t ${name} -r 10 -w 10 -a +message.type=PRIORITY. ${noPriorities}`
+      `the topic ${name} has no priorities: create one with a queue for each, as by topic('${name}', schema, { priorities: 10 }) or mqadmin updateTopic -c <clusterName> -t ${name} -r ${queues} -w ${queues} -a +message.type=PRIORITY. ${noPriorities}`
     )
   const highest = Math.min(topic.readQueueNums, topic.writeQueueNums) - 1
   if (priority >= 0 && priority <= highest) return null
