@@ -270,6 +270,12 @@ export const conditionsCodes: LogCodes = {
     remedy:
       'Give each member, or the named gateway or proxy, more memory, or remove the topics, groups or connections that are not needed.'
   },
+  LMQ4049: {
+    level: 'warn',
+    summary: 'A shared limit rejects or holds requests (`limitReached`).',
+    remedy:
+      'Reduce the usage of the owner in the details. If the limit is a setting, `mqadmin updateBrokerConfig` raises it at once.'
+  },
   LMQ4050: {
     level: 'warn',
     summary: 'Connected clients can lose messages (`clientsAtRisk`).',

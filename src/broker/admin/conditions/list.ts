@@ -16,6 +16,7 @@ import {
 } from './certificates.ts'
 import { clientConditions } from './clientsAtRisk.ts'
 import { clusterConditions } from './cluster.ts'
+import { limitReached } from './limits.ts'
 import { memoryWarning } from './memory.ts'
 import {
   failingPreferredLeader,
@@ -445,6 +446,7 @@ export const conditions: readonly Condition[] = [
     says: 'Memory is nearly full',
     find: memoryWarning
   },
+  limitReached,
   ...clientConditions,
   ...storageConditions,
   ...unfinishedConditions,

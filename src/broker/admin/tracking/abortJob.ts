@@ -79,7 +79,10 @@ export class Aborts implements Feature<ConsumeContext> {
         `the reason may have ${REASON_LENGTH_MAX} characters`
       )
     if (!this.#limit.admits(group, reason.length))
-      return response(ResponseCode.SYSTEM_BUSY, `too many aborted jobs of ${group} have not ended`)
+      return response(
+        ResponseCode.SYSTEM_BUSY,
+        this.#limit.reason(`too many aborted jobs of ${group} have not ended`)
+      )
     const copies = await copiesOf(topic, group, messageId, broker)
     const running = copies.find(({ state }) => runs(state))
     const members = membersOf(group, broker)

@@ -41,9 +41,10 @@ export class CompletedMarks {
     term.after(SWEEP_MS, sweep)
   }
 
-  /** Returns the command that marks a message; null if the group has used up its quota. */
-  markOf(message: StoredMessage, origin: string, group: string): Command | null {
-    if (!this.#limit.admits(group)) return null
+  /** Returns the command that marks a message, or why the group has used up its quota. */
+  markOf(message: StoredMessage, origin: string, group: string): Command | string {
+    if (!this.#limit.admits(group))
+      return this.#limit.reason('too many completed messages await their acknowledgement')
     const own = queuePositionOf(message, group)
     // Members pull this retry topic, however they read the origin.
     const source = message.topic === retryTopic(group) ? message.topic : origin

@@ -203,7 +203,8 @@ export class CompletionService implements Feature<ConsumeContext> {
       acks.length > 0
         ? ({ type: 'popAcks', acks } as const)
         : this.#marks.markOf(message, topic, group)
-    if (mark === null) return responses.rejected('busy', request.version)
+    if (typeof mark === 'string')
+      return responses.rejection({ code: ResponseCode.SYSTEM_BUSY, remark: mark }, request.version)
     const records = [this.#markers.record(step, next.ids, found?.isNameTaken), ...inputs]
     const stored = this.#store(step, records, mark, request, term)
     if (!(stored instanceof Promise)) return stored

@@ -166,7 +166,9 @@ export class LiteSubscriptions {
     if (add.length > 0 && !this.#limit.admitsAll(group, add.length))
       return response(
         ResponseCode.LITE_SUBSCRIPTION_QUOTA_EXCEEDED,
-        this.#limit.reason(`lite subscription quota exceeded ${maxLiteSubscriptionCount}`)
+        this.#limit.reason(
+          `lite subscription quota exceeded ${maxLiteSubscriptionCount}: raise maxLiteSubscriptionCount`
+        )
       )
     // The client's own choice comes last, and wins.
     const offsets = [

@@ -310,7 +310,10 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
       const splits = keepsHandle && offset === checkpoint.startOffset
       const added = splits ? checkpoint.remaining - 1 : Math.min(1, checkpoint.remaining - 1)
       if (added > 0 && !this.#limit.admits(queue.group, added, CHANGES_FACTOR))
-        return response(ResponseCode.SYSTEM_ERROR, 'too many messages are in flight')
+        return response(
+          ResponseCode.SYSTEM_ERROR,
+          this.#limit.reason('too many messages are in flight: raise popCkMaxBufferSize')
+        )
       if (splits) inFlight.split(checkpoint, offset)
       const isJob = checkpoint.holder !== undefined || checkpoint.failure !== undefined
       const more = change.suspends ? 0 : (change.failures ?? undefined)

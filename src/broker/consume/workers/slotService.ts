@@ -121,7 +121,10 @@ export class SlotService {
       if (overQuota !== null) return quotaResponse(overQuota)
       const team = tenantOf(name, caller)
       if (!this.#limit.admits(team))
-        return response(ResponseCode.SYSTEM_BUSY, 'too many consumers have a concurrency limit')
+        return response(
+          ResponseCode.SYSTEM_BUSY,
+          this.#limit.reason('too many consumers have a concurrency limit')
+        )
       member = this.#add(name, key, team)
     }
     member.seenMs = platform.clock.monotonicMs()

@@ -2,7 +2,7 @@ import { type Clock, type Logger, LogThrottle } from '../../../platform/index.ts
 import type { QuotaUsageView } from '../../../store/index.ts'
 import { type Claimant, STATE_FULL, type StateMemory } from './stateMemory.ts'
 
-/** Minimum interval between two log lines about one limit, in ms. */
+/** Minimum interval between two log lines about one limit, and how long a rejection shows, ms. */
 const LOG_INTERVAL_MS = 60_000
 /** Fraction of an account's memory limit from which operators are warned. */
 const NEAR_FRACTION = 0.75
@@ -59,6 +59,7 @@ const NO_ACCOUNTS: Accounting = { isOn: () => false, owners: () => null }
  */
 export class FairLimit implements Claimant {
   readonly #options: FairLimitOptions
+  readonly #clock: Clock
   readonly #throttle: LogThrottle
   readonly #logger: Logger
   readonly #accounting: Accounting
@@ -66,6 +67,8 @@ export class FairLimit implements Claimant {
   /** Units that are admitted, but not in the usage yet. */
   #reserved = 0
   #lacksMemory = false
+  /** The last rejection, with its monotonic time. */
+  #last = { owner: '', count: 0, times: 1, atMs: Number.NEGATIVE_INFINITY }
   /** Rejections since the start. */
   rejections = 0
 
@@ -80,6 +83,7 @@ export class FairLimit implements Claimant {
     if (options.memory?.isInValues !== true) this.#memory?.track(() => this.bytes)
     this.#accounting = accounting
     this.#options = options
+    this.#clock = clock
     this.#throttle = new LogThrottle(clock, LOG_INTERVAL_MS)
     this.#logger = logger
   }
@@ -149,20 +153,41 @@ export class FairLimit implements Claimant {
     return this.#lacksMemory
   }
 
-  /** Returns the reason for the last rejection: `atMax`, unless memory was lacking. */
+  /** Returns the reason for the last rejection: `atMax` with figures, unless memory was lacking. */
   reason(atMax: string): string {
-    return this.#lacksMemory ? STATE_FULL : atMax
+    return this.#lacksMemory ? STATE_FULL : `${atMax} (${this.#figures()})`
+  }
+
+  /** Describes the last rejection at `max` if it is recent and would recur; otherwise null. */
+  get problem(): string | null {
+    const { owner, count, times, atMs } = this.#last
+    const isOver = this.#clock.monotonicMs() - atMs > LOG_INTERVAL_MS
+    if (isOver || this.#isBelowMax(owner, count, times)) return null
+    return `${this.name} (${this.#figures()})`
+  }
+
+  #figures(): string {
+    const used = `${this.usage.total} of ${this.#configured} are in use`
+    if (!this.#isShared) return used
+    const { owner } = this.#last
+    const holder = `${this.ownedBy} ${owner || 'without a name'}`
+    return `${used}; the ${holder} holds ${this.shareOf(owner)}, and may hold no more than remain free`
+  }
+
+  #isBelowMax(owner: string, count: number, times: number): boolean {
+    const { total } = this.usage
+    const free = times * this.#configured - total - count
+    // No owner has more than the total, so most calls need no sum.
+    return total <= free || (this.#isShared ? this.shareOf(owner) : 0) <= free
   }
 
   /** Returns whether the owner may use `count` more. `times` multiplies the limit. */
   admits(owner: string, count = 1, times = 1): boolean {
-    const { total } = this.usage
-    const free = times * this.#configured - total - count
-    // No owner has more than the total, so most calls need no sum.
-    const isBelowMax = total <= free || (this.#isShared ? this.shareOf(owner) : 0) <= free
+    const isBelowMax = this.#isBelowMax(owner, count, times)
     if (isBelowMax && this.#memory?.admits(this, owner, count * this.#unitBytes, times) !== false)
       return true
     this.#lacksMemory = isBelowMax
+    this.#last = { owner, count, times, atMs: this.#clock.monotonicMs() }
     this.rejections += 1
     this.#logRejection(owner)
     return false

@@ -233,7 +233,7 @@ export class ConsumerTable {
       const owner = ownerOf(client, connection)
       if (!this.#groupLimit.admits(owner))
         throw new LimitReachedError(
-          this.#groupLimit.reason(`raise maxGroups (${this.#groupLimit.max}) for more groups`)
+          this.#groupLimit.reason('too many groups are connected: raise maxGroups')
         )
       group = {
         name: registration.group,

@@ -64,7 +64,7 @@ export class ProducerTable {
       const owner = ownerOf(client, connection)
       if (!this.#groupLimit.admits(owner) && !(isNeeded && this.#groupLimit.lacksMemory))
         throw new LimitReachedError(
-          this.#groupLimit.reason(`raise maxGroups (${this.#groupLimit.max}) for more groups`)
+          this.#groupLimit.reason('too many groups are connected: raise maxGroups')
         )
       members = new Map()
       this.#groups.set(group, members)

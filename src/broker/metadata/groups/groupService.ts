@@ -172,7 +172,7 @@ export class GroupService {
       )
         throw new LimitReachedError(
           isAtMax()
-            ? `subscription group [${group}] was not created: maxGroups is ${maxGroups}, and all groups are in use or have offsets that may be needed`
+            ? `subscription group [${group}] was not created: maxGroups is ${maxGroups}, and all groups are in use or have offsets that may be needed: raise it`
             : `subscription group [${group}] was not created: ${STATE_FULL}`
         )
       this.#clearing ??= this.#clear()

@@ -260,14 +260,14 @@ export class TopicService {
     if (owner !== null)
       return this.#limit.admits(owner)
         ? null
-        : `maxTopics is ${maxTopics}, and this client has used up its quota`
+        : this.#limit.reason(`maxTopics is ${maxTopics}: delete unused topics, or raise it`)
     // A retry and a dead-letter topic per group, and a POP retry topic per topic.
     const max = 2 * maxGroups + maxTopics
     const { groupTopics } = this.#store.tables
     if (!isGroupTopic(name) || 2 * groupTopics < max) return null
     // As in `FairLimit`, no account may use more than remains free.
     if (groupTopics + (this.#owners()?.groupTopicsWith(name) ?? 0) < max) return null
-    return `${groupTopics} retry and dead-letter topics exist; delete unused groups, or raise maxGroups`
+    return `${groupTopics} retry and dead-letter topics exist: raise maxGroups (${maxGroups})`
   }
 
   /** Checks the memory. The broker's own topics are exempt: retries and dead letters need them. */

@@ -109,7 +109,9 @@ export class CompactionValidator {
     if (waits && !this.#waiting.admits(topic))
       return {
         code: ResponseCode.SERVICE_NOT_AVAILABLE,
-        remark: `topic[${topic}] has too many delayed or transactional values: ${this.#waiting.usage.of(topic)}. Send this one when others were delivered`
+        remark: this.#waiting.reason(
+          `topic[${topic}] has too many delayed or transactional values: send this one when others were delivered`
+        )
       }
     if (!limit.admits(topic, size))
       return {

@@ -112,7 +112,7 @@ export class LmqNamer {
     if (missing === undefined || this.#limit.admits(liteTopicOf(missing)?.parent ?? '')) return null
     return {
       code: ResponseCode.LMQ_QUOTA_EXCEEDED,
-      remark: `[LMQ_CONSUME_QUEUE_NUM_EXCEEDED]${this.#limit.reason('lmq consume queue num exceeded.')}`
+      remark: `[LMQ_CONSUME_QUEUE_NUM_EXCEEDED]${this.#limit.reason('lmq consume queue num exceeded. Raise maxLmqConsumeQueueNum')}`
     }
   }
 }

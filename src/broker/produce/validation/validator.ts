@@ -451,7 +451,9 @@ export class SendValidator {
       }
     const owner = this.#isQuotaByTopic ? topicName : groupOfHalf(this.properties)
     const limit = this.#openTransactions
-    return limit.admits(owner) ? null : { code: BUSY.code, remark: limit.reason(BUSY.remark) }
+    if (limit.admits(owner)) return null
+    const remark = 'too many transactions are undecided: end them, or raise maxTransactionsInDoubt'
+    return { code: BUSY.code, remark: limit.reason(remark) }
   }
 
   /** Turns it into a half message, whatever its delay. */

@@ -123,7 +123,9 @@ export class CancelMarks {
       const isSmallUsage = this.#limit.usage.of(topic) + length <= SMALL_USAGE_LENGTH
       if (!this.#limit.admits(topic, length, isSmallUsage ? SMALL_USAGE_FACTOR : 1))
         throw new TooManyMarksError(
-          `too many messages of ${topic} were cancelled in their queues: wait until retention has removed some`
+          this.#limit.reason(
+            `too many messages of ${topic} were cancelled in their queues: wait until retention has removed some`
+          )
         )
     }
   }
