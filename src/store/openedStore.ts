@@ -133,7 +133,7 @@ export class OpenedStore implements StateMachine {
         wake: enough => this.node.wake(enough),
         leaderId,
         gate: parts.gate,
-        validationRejection: freesSpace => this.#validationRejection(freesSpace)
+        validationRejection: freesSpace => this.validationRejection(freesSpace)
       },
       parts.entryBytesMax
     )
@@ -495,7 +495,7 @@ export class OpenedStore implements StateMachine {
     return this.#machine.sends.find(id) ?? (this.appender.sends.find(id) && 'pending')
   }
 
-  #validationRejection(freesSpace: boolean): AppendRejection | null {
+  validationRejection(freesSpace: boolean): AppendRejection | null {
     if (!freesSpace && (this.retention.diskUsage.isFull || !this.node.hasDiskSpace))
       return 'diskFull'
     const { tables, index } = this.#parts

@@ -166,6 +166,11 @@ export class WritableStore {
     }
   }
 
+  /** Whether appends are rejected as busy until more of the derived state is written. */
+  get isBehind(): boolean {
+    return this.#current.validationRejection(true) === 'busy'
+  }
+
   /** Bytes that were accepted for the log and are not applied yet. */
   get pendingBytes(): number {
     return this.#current.appender.pendingBytes

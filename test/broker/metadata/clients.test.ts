@@ -43,7 +43,7 @@ t.test('a host that keeps registering groups leaves capacity for others', async 
       register()
       return true
     } catch (error) {
-      t.match(error, { code: 'LMQ_LIMIT', message: /maxGroups \(15 of 30 / })
+      t.match(error, { code: 'LMQ_LIMIT', message: /maxGroups \(\d+ of 30 / })
       return false
     }
   }

@@ -213,7 +213,7 @@ t.test('a reply is pushed to the client that asked', async t => {
     }
     const rejected = await reply(replier, requester.id, 'one more')
     t.equal(rejected.code, ResponseCode.SYSTEM_ERROR)
-    t.match(rejected.remark, /broker busy/)
+    t.match(rejected.remark, /broker busy.*requesters have not taken/)
     t.equal(received.length, 0)
     for (const reply of waiting) reply(response(0))
     t.ok((await Promise.all(first)).every(response => response.code === 0))

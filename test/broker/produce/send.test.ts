@@ -1,5 +1,6 @@
 // tier: fast
 import t from 'tap'
+import { SendResponses } from '../../../src/broker/produce/send/responses.ts'
 import {
   decodeStoredMessages,
   encodeBatch,
@@ -8,6 +9,7 @@ import {
   RequestCode,
   ResponseCode
 } from '../../../src/protocol/index.ts'
+import type { Store } from '../../../src/store/index.ts'
 import { ofBroker, serving, startBroker, TestClient, until } from '../helpers.ts'
 
 t.test('sends', async t => {
@@ -234,6 +236,16 @@ t.test('sends', async t => {
     newer.version = 479
     t.equal((await newer.send('Known', 'x', { queueId: 99 })).code, ResponseCode.INVALID_PARAMETER)
     t.equal(broker.store.queues.maxOffset('Known', 0), 1, 'none of them is stored')
+  })
+
+  t.test('a busy broker names what it waits for', async t => {
+    const remarkOf = (state: Partial<Store>): string | null =>
+      new SendResponses(broker.config, state as Store, broker.storeHost, () => '').rejected(
+        'busy',
+        0
+      ).remark
+    t.match(remarkOf({ isBehind: false, pendingBytes: 7 }), /broker busy.*: 7 bytes await/)
+    t.match(remarkOf({ isBehind: true, pendingBytes: 7 }), /broker busy.*: the disk has not kept/)
   })
 
   t.test('a request without a handler gets code 3', async t => {

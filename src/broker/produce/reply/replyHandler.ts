@@ -21,7 +21,7 @@ import type { FairLimit, FairLimits } from '../../core/limits/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import type { ProduceContext } from '../context.ts'
 import type { SendPath } from '../send/index.ts'
-import { AT_ONCE, ILLEGAL, noTopic } from '../validation/index.ts'
+import { AT_ONCE, BUSY, ILLEGAL, noTopic } from '../validation/index.ts'
 import { pushReply } from './push.ts'
 
 type Needs = Pick<
@@ -46,6 +46,8 @@ const EMPTY = Buffer.alloc(0)
  * hanging client takes 10 s.
  */
 const waitingMax = 4_096
+
+const CONGESTED = { ...BUSY, remark: `${BUSY.remark}: requesters have not taken their replies` }
 
 /** SEND_REPLY_MESSAGE (324) and its short form (325), as RocketMQ's `ReplyMessageProcessor`. */
 export function replyHandlers(
@@ -73,7 +75,7 @@ export function replyHandlers(
     const bytes = request.body?.length ?? 0
     const { account: user } = caller
     if (!replyLimit.admits(user) || !byteLimit.admits(user, bytes))
-      return path.responses.rejected('busy', request.version)
+      return path.responses.rejection(CONGESTED, request.version)
     load.replies.add(user)
     if (bytes > 0) load.bytes.add(user, bytes)
     try {

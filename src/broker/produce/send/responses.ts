@@ -9,7 +9,7 @@ import {
   SendResponseWriter,
   Version
 } from '../../../protocol/index.ts'
-import type { AppendFailure, AppendRejection } from '../../../store/index.ts'
+import type { AppendFailure, AppendRejection, Store } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
 import { BUSY, ILLEGAL, type SendRejection } from '../validation/index.ts'
 
@@ -26,6 +26,7 @@ const UNAVAILABLE_REMARK =
  */
 export class SendResponses {
   readonly #config: LiveConfig
+  readonly #store: Store
   readonly #storeHost: Buffer
   readonly #fullRemark: () => string
   #writer: SendResponseWriter
@@ -33,7 +34,8 @@ export class SendResponses {
   #fields: ResponseTexts<'SEND_MESSAGE'>
 
   /** `fullRemark` returns the end of the remark for a full disk. */
-  constructor(config: LiveConfig, storeHost: Buffer, fullRemark: () => string) {
+  constructor(config: LiveConfig, store: Store, storeHost: Buffer, fullRemark: () => string) {
+    this.#store = store
     this.#fullRemark = fullRemark
     this.#config = config
     this.#storeHost = storeHost
@@ -92,8 +94,8 @@ export class SendResponses {
   }
 
   illegal(): RemotingCommand {
-    const remark = ILLEGAL_REMARK.replace('%d', String(this.#config.values.maxMessageSize))
-    return this.error(ResponseCode.MESSAGE_ILLEGAL, remark)
+    const max = Math.min(this.#config.values.maxMessageSize, this.#store.appendBytesMax)
+    return this.error(ResponseCode.MESSAGE_ILLEGAL, ILLEGAL_REMARK.replace('%d', String(max)))
   }
 
   /** Returns the response to a rejected message. `version` is the client's. */
@@ -113,8 +115,12 @@ export class SendResponses {
    */
   rejected(reason: AppendRejection, version: number): RemotingCommand {
     switch (reason) {
-      case 'busy':
-        return this.rejection(BUSY, version)
+      case 'busy': {
+        const cause = this.#store.isBehind
+          ? 'the disk has not kept up with the queues and indexes'
+          : `${this.#store.pendingBytes} bytes await their commit`
+        return this.rejection({ code: BUSY.code, remark: `${BUSY.remark}: ${cause}` }, version)
+      }
       case 'tooLarge':
       case 'illegal':
         return this.illegal()

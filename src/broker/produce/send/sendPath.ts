@@ -83,7 +83,9 @@ export class SendPath implements BatchSender {
     const isSync =
       broker.config.settings.part === 'master' && broker.config.values.brokerRole === 'SYNC_MASTER'
     this.copies = isSync ? new SlaveAckWaiter(broker, send => this.#write(send)) : null
-    this.responses = new SendResponses(broker.config, broker.storeHost, () => fullDiskText(broker))
+    this.responses = new SendResponses(broker.config, broker.store, broker.storeHost, () =>
+      fullDiskText(broker)
+    )
     this.repeats = new RepeatedSends(broker, this)
   }
 
