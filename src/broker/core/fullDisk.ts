@@ -19,12 +19,12 @@ function causeOf({ store, config }: Pick<CoreContext, 'store' | 'config'>): stri
     return `Other programs use ${bytesText(foreignBytes)}: delete their files, or raise diskSpaceWarningLevelRatio`
   if (store.tiered.blocker !== null)
     return `Segments that are not in tiered storage stay, because ${store.tiered.blocker}`
-  if (config.settings.cleanFileForcibly === false)
-    return 'Unexpired messages may not be deleted: shorten fileReservedTime, or allow it with cleanFileForciblyEnable'
   const { total } = store.tables.compacted.usage
   const { startPosition, committedPosition } = store.raft.log
   if (2 * total > committedPosition - startPosition)
     return `It is full of last values of compacted topics (${total} bytes), which are never deleted: add disk space, or delete such a topic`
+  if (config.settings.cleanFileForcibly === false)
+    return 'Unexpired messages may not be deleted: shorten fileReservedTime, or allow it with cleanFileForciblyEnable'
   return isFull
     ? 'If retention does not free it within seconds, add disk space'
     : 'mqadmin raftStatus shows the full disks'

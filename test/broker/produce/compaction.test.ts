@@ -12,7 +12,7 @@ import {
 } from '../../../src/protocol/index.ts'
 import type { QuotaUsage } from '../../../src/store/index.ts'
 import { expire, smallSegments, TableClient, textOf } from '../compacted.ts'
-import { movedPlatform, serving, startBroker, until } from '../helpers.ts'
+import { eventually, movedPlatform, serving, startBroker, until } from '../helpers.ts'
 
 const DAY_MS = 86_400_000
 const TOTAL_BYTES = 1e12
@@ -247,6 +247,7 @@ t.test('compacted topics', async t => {
     await t.resolves(client.put('Crowded', 'a=', later), 'nor a tombstone')
     await t.resolves(client.put('Calm', 'a=1', later), 'nor one of another topic')
     counts.remove('Crowded', 100_000)
+    await t.resolves(client.put('Crowded', 'a=1', later), 'nor when the others were delivered')
     platform.advance(3_601_000)
     await until(() => counts.total === 0)
     for (const topic of ['Crowded', 'Calm'])
@@ -304,6 +305,17 @@ t.test('compacted topics', async t => {
         12
       )
       t.strictSame(copies, [])
+
+      const pinnedAt = broker.store.tables.trim.position
+      await client.invoke(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Huge' })
+      await eventually(async () => {
+        await expire(broker)
+        return broker.store.tables.trim.position > pinnedAt
+      })
+      freeBytes = 0.4 * TOTAL_BYTES
+      platform.advance(1_000)
+      await until(() => !broker.store.runtime().diskFull)
+      t.equal((await client.send('Filler', 'x')).code, 0, 'deleting the topic frees its segments')
     }
   )
 })
