@@ -2,6 +2,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import t, { type Test } from 'tap'
 import { rollbackOf } from '../../src/broker/index.ts'
+import { newGroup } from '../../src/broker/metadata/groups/index.ts'
 import { recordRollback } from '../../src/migration/live/state.ts'
 import {
   LockBatchRequestBody,
@@ -96,6 +97,20 @@ t.test('a commit that RocketMQ has confirmed and lost is repeated', async t => {
   await broker.store.execute({ type: 'commitOffsets', offsets: consumed })
   t.match(await rollback(), { status: 0 })
   t.strictSame(offsets['Fill0@fill_g'], { 0: 3, 1: 3 })
+})
+
+// RocketMQ 5's `AttributeUtil` rejects a key without a sign, and one that it does not know.
+t.test('a protected group is returned without its attributes', async t => {
+  const { master, broker, rollback } = await replaced(t)
+  const group = { ...newGroup('Billing'), attributes: { 'backlog.protected': 'true' } }
+  await broker.store.execute({ type: 'putGroup', group })
+  const returned: unknown[] = []
+  master.handle(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, ({ body }) => {
+    if (String(body).includes('Billing')) returned.push(JSON.parse(String(body)))
+    return response(ResponseCode.SUCCESS)
+  })
+  t.match(await rollback(), { status: 0 })
+  t.strictSame(returned, [newGroup('Billing')])
 })
 
 t.test('RocketMQ rejects writes again, even if it is down when the rollback fails', async t => {

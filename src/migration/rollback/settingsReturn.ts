@@ -83,7 +83,8 @@ export class SettingsReturn {
       const known = this.#groups.get(group.groupName)
       left.delete(group.groupName)
       if (GROUP_FIELDS.every(key => known?.[key] === group[key])) continue
-      const body = Buffer.from(JSON.stringify(group))
+      // RocketMQ reads attributes as changes, and rejects those that are LedgerMQ's own.
+      const body = Buffer.from(JSON.stringify({ ...group, attributes: undefined }))
       await this.#master.request(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, body)
       this.#groups.set(group.groupName, group)
       this.changed.groups.add(group.groupName)
