@@ -85,5 +85,21 @@ t.test('a worker with 5 waiting and 3 running jobs, and finished ones between th
     t.match(await console.text('/api/audit'), /resumeGroup.*pauseGroup/)
     t.equal((await console.post('pauseGroup', { group: 'nobody' })).status, 404)
   })
+
+  await t.test('a group is protected in its settings, and stays so through a pause', async t => {
+    const attribute = async () =>
+      (await admin.topics.groups(broker!)).get('billing')?.attributes.get('backlog.protected')
+    await console.post('changeGroup', { group: 'billing', place: 'TestCluster', isProtected: true })
+    t.equal(await attribute(), 'true')
+    await console.post('pauseGroup', { group: 'billing' })
+    t.equal(await attribute(), 'true')
+    t.match(await console.json('/groups/billing'), { places: [{ isProtected: true }] })
+    await console.post('changeGroup', {
+      group: 'billing',
+      place: 'TestCluster',
+      isProtected: false
+    })
+    t.equal(await attribute(), 'false')
+  })
   gate.open()
 })

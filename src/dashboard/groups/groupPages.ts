@@ -277,7 +277,10 @@ ${table(
     { title: 'In order', of: ({ isOrderly }) => yesOrNo(isOrderly, view) },
     { title: 'Default retry limit', of: ({ retriesMax }) => number(retriesMax), isNumber: true },
     { title: 'Retry queues', of: ({ retryQueues }) => number(retryQueues), isNumber: true },
-    { title: 'Protected', of: ({ isProtected }) => yesOrNo(isProtected, view) }
+    {
+      title: 'Protected',
+      of: ({ isProtected }) => (isProtected === null ? '–' : yesOrNo(isProtected, view))
+    }
   ],
   group.places,
   'No settings: the group was never created.'

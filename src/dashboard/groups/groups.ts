@@ -201,7 +201,7 @@ const groupLocation = z.object({
   isOrderly: z.boolean(),
   retriesMax: z.int(),
   retryQueues: z.int(),
-  isProtected: z.boolean().describe('by its attribute; `protectUnconsumedMessages` is not shown')
+  isProtected: z.boolean().nullable().describe('null if `protectUnconsumedMessages` decides')
 })
 
 export const groupResponse = z.object({
@@ -319,7 +319,9 @@ export async function loadGroup(
       isOrderly: config.consumeMessageOrderly,
       retriesMax: config.retryMaxTimes,
       retryQueues: config.retryQueueNums,
-      isProtected: isProtecting(config.attributes.get(PROTECTED_ATTRIBUTE))
+      isProtected: config.attributes.has(PROTECTED_ATTRIBUTE)
+        ? isProtecting(config.attributes.get(PROTECTED_ATTRIBUTE))
+        : null
     })),
     queues,
     keyed,
