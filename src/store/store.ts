@@ -152,7 +152,7 @@ export class WritableStore {
 
   /** The state of retention. */
   get retention(): Readonly<
-    Pick<Retention, 'backlogs' | 'absenceMs' | 'mayRejectSends' | 'undeletable'>
+    Pick<Retention, 'backlogs' | 'absenceMs' | 'isProtected' | 'mayRejectSends' | 'undeletable'>
   > {
     return this.#current.retention
   }

@@ -1,14 +1,23 @@
 import { bytesText } from '../../platform/index.ts'
 import type { CoreContext } from './context.ts'
 
+type Needs = Pick<CoreContext, 'store' | 'config'>
+
 /** Returns this member's disk usage, why retention does not free it, and the remedy. */
-export function fullDiskText(broker: Pick<CoreContext, 'store' | 'config'>): string {
+export function fullDiskText(broker: Needs): string {
   const { isFull, usedPercent, freeBytes } = broker.store.diskUsage
   const usage = `${usedPercent} % used, ${bytesText(freeBytes)} free`
-  return `${usage}${isFull ? '' : ' on this member'}. ${causeOf(broker)}`
+  return `${usage}${isFull ? '' : ' on this member'}. ${causeOf(broker)}${lastValuesText(broker)}`
 }
 
-function causeOf({ store, config }: Pick<CoreContext, 'store' | 'config'>): string {
+function lastValuesText({ store }: Needs): string {
+  const { total } = store.tables.compacted.usage
+  const { startPosition, committedPosition } = store.raft.log
+  if (2 * total <= committedPosition - startPosition) return ''
+  return `. The log is full of last values of compacted topics (${bytesText(total)}), which are never deleted: add disk space, or delete such a topic`
+}
+
+function causeOf({ store, config }: Needs): string {
   const { isFull, foreignBytes, trimTo } = store.diskUsage
   const blocker = store.raft.ready ? store.retention.backlogs.blocker : null
   if (blocker !== null) {
@@ -19,10 +28,6 @@ function causeOf({ store, config }: Pick<CoreContext, 'store' | 'config'>): stri
     return `Other programs use ${bytesText(foreignBytes)}: delete their files, or raise diskSpaceWarningLevelRatio`
   if (store.tiered.blocker !== null)
     return `Segments that are not in tiered storage stay, because ${store.tiered.blocker}`
-  const { total } = store.tables.compacted.usage
-  const { startPosition, committedPosition } = store.raft.log
-  if (2 * total > committedPosition - startPosition)
-    return `It is full of last values of compacted topics (${total} bytes), which are never deleted: add disk space, or delete such a topic`
   if (config.settings.cleanFileForcibly === false)
     return 'Unexpired messages may not be deleted: shorten fileReservedTime, or allow it with cleanFileForciblyEnable'
   return isFull

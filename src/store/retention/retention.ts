@@ -18,7 +18,7 @@ import type { Command } from '../tables/commands.ts'
 import { TABLES } from '../tables/tableList.ts'
 import type { Tables } from '../tables/tables.ts'
 import { BACKLOG_FRACTION, backlogsText, forecastText, NO_BACKLOGS } from './backlogReport.ts'
-import { hasProtectedGroups, keepsUnfinished } from './diskPolicy.ts'
+import { hasProtectedGroups, keepsUnfinished, protectionOf } from './diskPolicy.ts'
 import { DiskUsage, type DiskUsageHost, type DiskUsageSettings } from './diskUsage.ts'
 import { firstHeld } from './holds.ts'
 import {
@@ -126,6 +126,11 @@ export class Retention {
    */
   cleanExpired(): Promise<boolean> {
     return this.#clean(true)
+  }
+
+  /** Returns whether the operator has protected a group's backlog in a topic. */
+  isProtected(topic: string, group: string): boolean {
+    return protectionOf(this.#host.tables, this.#settings, topic, group) === 'protected'
   }
 
   /** Whether the operator prefers rejected sends to some deletions. Visits all groups. */

@@ -127,6 +127,14 @@ t.test('removed groups leave no expired offsets or locks, and resume where they 
     CLUSTER
   )
   moved.advance(61_000)
+  store.configure({ protectsAllGroups: true })
+  await cleanUp(term, broker)
+  t.equal(
+    store.tables.groupsOf('T').length,
+    3,
+    'a protected backlog may begin at the first message'
+  )
+  store.configure({ protectsAllGroups: false })
   await cleanUp(term, broker)
   t.strictSame(store.tables.groupsOf('T'), ['Living', 'Recent'])
   t.strictSame([store.tables.offsetBytes.of('Expired'), store.tables.lockBytes.total], [0, 0])

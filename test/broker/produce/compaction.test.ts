@@ -15,7 +15,7 @@ import { expire, smallSegments, TableClient, textOf } from '../compacted.ts'
 import { eventually, movedPlatform, serving, startBroker, until } from '../helpers.ts'
 
 const DAY_MS = 86_400_000
-const TOTAL_BYTES = 1e12
+const TOTAL_BYTES = 1e10
 
 t.test('compacted topics', async t => {
   const moved = movedPlatform()
@@ -275,8 +275,12 @@ t.test('compacted topics', async t => {
     broker.config.update([['maxCompactedBytes', '0']])
   })
 
-  await t.test('drop a tombstone after a week, and report it', async t => {
+  await t.test('drop a tombstone after a week unless it is protected, and report it', async t => {
+    broker.store.configure({ protectsAllGroups: true })
     platform.advance(8 * DAY_MS)
+    await client.nextTick(broker)
+    t.not(await client.table('Users'), '2:c=1')
+    broker.store.configure({ protectsAllGroups: false })
     await client.nextTick(broker)
     t.equal(await client.table('Users'), '2:c=1')
     const lost = broker.store.losses.of('expired')?.topics.find(({ topic }) => topic === 'Users')

@@ -84,7 +84,9 @@ export async function* lastCopies(
       const isRecent = store.storeClock.wallMs() - getStoreTimestamp(stored, 0) < TOMBSTONE_MS_MAX
       const isCopy = await isRelocated(store, topic, stored)
       const bytes = stored.length + COPY_BYTES
-      const isOwed = freeBytes >= 0 && groups.some(each => activity?.isActive(topic, each, false))
+      const isWaiting = (group: string) =>
+        store.retention.isProtected(topic, group) || activity?.isActive(topic, group, false)
+      const isOwed = freeBytes >= 0 && groups.some(isWaiting)
       if (isCopy ? isOwed || (groups.length > 0 && isRecent) : bytes <= freeBytes) {
         if (!isCopy) freeBytes -= bytes
         yield { ...lastCopy(stored, storeHost), account: quotas.storage?.payerOf(stored) }

@@ -37,6 +37,7 @@ export async function cleanUp(term: LeaderTerm, broker: Needs): Promise<void> {
     const group = pair.slice(topic.length + 1)
     const isExpired = (): boolean =>
       !tables.groups.has(group) &&
+      !broker.store.retention.isProtected(topic, group) &&
       broker.consumers.find(group) === undefined &&
       tables.topics.get(topic)?.mapping === undefined &&
       [...offsets].every(([queueId, offset]) => offset <= queues.minOffset(topic, queueId))

@@ -101,6 +101,7 @@ export class UnusedGroups {
       const group = key.slice(at + 1)
       if (current.has(group)) continue
       const topic = key.slice(0, at)
+      if (this.#store.retention.isProtected(topic, group)) current.add(group)
       for (const [queueId, offset] of offsets)
         if (offset > queues.minOffset(topic, queueId)) current.add(group)
     }
