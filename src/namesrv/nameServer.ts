@@ -21,12 +21,11 @@ import type { NameServerContext } from './context.ts'
 import { hasAllGroups, notifyLeaders } from './groupRecords.ts'
 import { kvHandlers } from './kvHandlers.ts'
 import { KvTable } from './kvTable.ts'
-import { LogClaims } from './logClaims.ts'
+import { LogClaims, requestRegistration } from './logClaims.ts'
 import { NameHolders } from './nameHolders.ts'
-import { askForLeader, registrationHandlers } from './registrationHandlers.ts'
+import { registrationHandlers } from './registrationHandlers.ts'
 import { routeHandlers } from './routeHandlers.ts'
 import { RouteTable } from './routeTable.ts'
-import { LEADER_ID } from './routeTypes.ts'
 import { WarmUp } from './warmUp.ts'
 
 /**
@@ -66,6 +65,12 @@ export class NameServer {
       bytesMax: state.limitBytes,
       groupsChanged: cluster => {
         if (this.#server !== null) notifyLeaders({ kv: this.#kv!, table: this.#table }, cluster)
+      },
+      leaderLeft: group => {
+        group.leaderlessSinceMs = platform.clock.monotonicMs()
+        if (this.#server === null || group.topicChanges === undefined) return
+        // The followers thus show that they run, and register a leader that is alive (R-E17).
+        for (const member of group.members.values()) requestRegistration(member)
       },
       deleteMissingTopics: () => config.values.deleteTopicWithBrokerRegistration
     })
@@ -117,7 +122,6 @@ export class NameServer {
       const lost = this.#table.connectionLost(connection)
       if (this.#server === null) return
       for (const { brokerName, brokerId, brokerAddr } of lost) {
-        if (brokerId === LEADER_ID) askForLeader(this.#table, brokerName)
         this.#log.warn('LMQ7022: Broker channel destroyed', {
           brokerName,
           brokerId,
@@ -202,7 +206,6 @@ export class NameServer {
       const { brokerName, brokerId, brokerAddr } = member
       this.#log.warn('LMQ7023: Broker expired', { brokerName, brokerId, brokerAddr, silentMs })
       connection?.close(`broker ${brokerAddr} expired`)
-      if (brokerId === LEADER_ID) askForLeader(this.#table, brokerName)
     }
   }
 }

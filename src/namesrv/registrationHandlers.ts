@@ -18,7 +18,6 @@ import type { NameServerContext, NameServerHandlers } from './context.ts'
 import { kvBody } from './kvHandlers.ts'
 import { ORDER_TOPIC_CONFIG } from './kvTable.ts'
 import { requestRegistration } from './logClaims.ts'
-import type { RouteTable } from './routeTable.ts'
 import {
   LEADER_ID,
   type Member,
@@ -30,13 +29,6 @@ import {
 const NAME_CHARACTERS_MAX = 255
 /** Maximum number of filter servers per broker. They are obsolete. */
 const FILTER_SERVERS_MAX = 64
-
-/** Lets the followers of a LedgerMQ group register its leader, if that is alive (R-E17). */
-export function askForLeader(table: RouteTable, brokerName: string): void {
-  const group = table.groups.get(brokerName)
-  if (group?.topicChanges === undefined) return
-  for (const member of group.members.values()) requestRegistration(member)
-}
 
 /** Handles registrations of brokers. */
 export function registrationHandlers(context: NameServerContext): NameServerHandlers {
@@ -67,7 +59,6 @@ export function registrationHandlers(context: NameServerContext): NameServerHand
   const removeRelayed = ({ brokerName, brokerAddr }: Member): void => {
     table.unregister(brokerName, brokerAddr)
     log.info('Broker unregistered', { brokerName, brokerAddr, reason: 'its follower has lost it' })
-    askForLeader(table, brokerName)
   }
 
   return {

@@ -18,10 +18,13 @@ import { type BrokerGroup, LEADER_ID, type TopicQueues } from './routeTypes.ts'
 
 /** Encodes responses to route requests. */
 
-/** Time without a leader after which producers of ordinary topics leave a group, ms. */
-const ELECTION_MS = 30_000
-/** The same while too few members are registered to elect one. It covers a restart. In ms. */
-const NO_QUORUM_MS = 5_000
+/**
+ * Time without a leader after which producers of ordinary topics leave a group, ms. Its followers
+ * reject those sends by then, and Java retries no rejected asynchronous send.
+ */
+const ELECTION_MS = 5_000
+/** Time in which running members register again when their leader has left, ms. */
+const RENEWAL_MS = 250
 /** Id 0 of a missing group without a known address. Connections to it fail at once. */
 const NO_ADDRESS = '0.0.0.0:9'
 
@@ -130,13 +133,19 @@ function forwarderOf(
   const group = table.groups.get(brokerName)
   const former = holders.addressOf(brokerName)
   // The former leader comes last, because it may be stopping, or cut off from its group.
-  const [follower] = [...(group?.members.values() ?? [])]
+  const followers = [...(group?.members.values() ?? [])]
     .filter(({ forwards }) => forwards)
     .sort((a, b) => +(a.brokerAddr === former) - +(b.brokerAddr === former) || b.seenMs - a.seenMs)
-  const limitMs = (group?.members.size ?? 0) < (follower?.quorum ?? 0) ? NO_QUORUM_MS : ELECTION_MS
-  const isElecting = nowMs() - (group?.leaderlessSinceMs ?? nowMs()) < limitMs
+  if (isOrdered) return followers[0]?.brokerAddr
+  const sinceMs = group?.leaderlessSinceMs ?? Number.NEGATIVE_INFINITY
+  const ageMs = nowMs() - sinceMs
+  // A lost machine stays registered for two minutes, and casts no vote.
+  const running = followers.filter(
+    ({ seenMs }) => ageMs < RENEWAL_MS || seenMs > sinceMs - RENEWAL_MS
+  )
+  const isElecting = ageMs < ELECTION_MS && running.length >= (running[0]?.quorum ?? 0)
   // With one group no key can move, and a producer without queues asks again at each send.
-  return isOrdered || (isElecting && table.groups.size > 1) ? follower?.brokerAddr : undefined
+  return isElecting && table.groups.size > 1 ? running[0]?.brokerAddr : undefined
 }
 
 function deadAddressOf({ table, holders }: NameServerContext, brokerName: string): string {

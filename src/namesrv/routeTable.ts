@@ -32,6 +32,8 @@ export interface RouteTableOptions {
   deleteMissingTopics(): boolean
   /** Called when a group has registered its first table, or has lost its last member. */
   groupsChanged?(cluster: string): void
+  /** Called when a group has lost id 0, and keeps other members. */
+  leaderLeft?(group: BrokerGroup): void
   /** Maximum number of topics across all brokers. Default 500 000; tests use fewer. */
   topicsMax?: number
   /** Limit of `memoryBytes`. Default: none. */
@@ -100,7 +102,6 @@ export class RouteTable {
     if (leads || !group.members.has(LEADER_ID)) group.leaderAddress = registration.leaderAddress
     if (leads) {
       group.leaderTerm = registration.version.stateVersion
-      group.leaderlessSinceMs = undefined
       group.topicChanges = registration.topicChanges
       if (group.clusterName !== registration.clusterName) {
         changes.push(`cluster ${group.clusterName} to ${registration.clusterName}`)
@@ -154,7 +155,6 @@ export class RouteTable {
   expire(nowMs: number): { member: Member; silentMs: number; connection: Connection | null }[] {
     const silent: Member[] = []
     for (const group of this.groups.values()) {
-      if (!group.members.has(LEADER_ID)) group.leaderlessSinceMs ??= nowMs
       for (const member of group.members.values()) {
         if (nowMs - member.seenMs > member.heartbeatTimeoutMs) silent.push(member)
       }
@@ -438,6 +438,7 @@ export class RouteTable {
    * from groups with acting masters.
    */
   #leaderLeft(group: BrokerGroup): void {
+    this.#options.leaderLeft?.(group)
     if (group.enableActingMaster !== true) return
     this.changePermissions(group.brokerName, perm => perm & ~TopicPerm.write)
     group.appliedFrom = null

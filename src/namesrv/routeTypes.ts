@@ -87,7 +87,7 @@ export interface BrokerGroup {
   readonly topics: Set<string>
   /** Highest term that claimed id 0. Another address with a lower term is rejected. */
   leaderTerm: number
-  /** Monotonic time of the first scan that found no leader, ms; undefined while it has one. */
+  /** Monotonic time at which its last leader left, ms; undefined if none has. */
   leaderlessSinceMs?: number | undefined
   /** `topicChanges` of the leader's last registration or topic. */
   topicChanges?: number | undefined

@@ -264,10 +264,8 @@ t.test(
       await c.kill('c')
       await c.until(() => b.store.raft.leaderId === null)
       t.equal(await heldSeconds('Plain'), 2, `an election may end the ${outage} outage`)
-      t.equal(publishQueues(await admin.route('Plain')).length, 16)
-      t.same(await Promise.all(['Plain', 'Fifo', 'Only'].map(heldSeconds)), [0, 2, 2])
-      await c.pause(7_000)
       t.equal(publishQueues(await admin.route('Plain')).length, 8, 'producers leave the group')
+      t.same(await Promise.all(['Plain', 'Fifo', 'Only'].map(heldSeconds)), [0, 2, 2])
       await startSecond()
     }
   })
