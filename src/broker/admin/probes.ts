@@ -1,8 +1,9 @@
 import { pause, type TextResponse } from '../../platform/index.ts'
+import type { ClusterContext } from '../cluster/context.ts'
+import { MetadataExchange } from '../cluster/exchange/index.ts'
 import type { Member } from '../cluster/member.ts'
-import type { CoreContext } from '../core/context.ts'
 
-interface Probed extends Pick<CoreContext, 'platform' | 'store'> {
+interface Probed extends ClusterContext {
   readonly member: Member
 }
 
@@ -56,7 +57,19 @@ function ready(broker: Probed | null): TextResponse {
   if (broker.member.rejectionReason !== null) return failed(broker.member.rejectionReason)
   if (leaderId !== null && (!broker.member.hasState() || behind > LAG_ENTRIES_MAX))
     return failed('copying the log of its group')
-  return leaderId === null ? failed(leaderless ?? 'no leader is known') : passed('serving')
+  const reason = leaderId === null ? (leaderless ?? 'no leader is known') : obstacle(broker)
+  return reason === null ? passed('serving') : failed(reason)
+}
+
+/** Returns why a member serves no messages although its group has a leader; null if it does. */
+function obstacle({ member, clusterMetadata, registration, term }: Probed): string | null {
+  if (clusterMetadata.isJoining) {
+    const problem = term.find(MetadataExchange)?.joinProblem
+    return `this new group lacks the metadata of its cluster${problem ? `: ${problem}` : ''}`
+  }
+  const other = registration.conflictingAddress
+  if (other !== null) return `clients do not find this broker: ${other} has the same brokerName`
+  return member.accountsProblem ?? member.siteProblem
 }
 
 /** Resolves when the broker starts or stops accepting writes, or after 0.8 s. */

@@ -10,7 +10,7 @@ import { LeaderTerm } from '../core/leaderTerm.ts'
 import { isCopying, type RollbackStage, rollbackStage } from '../core/migrationState.ts'
 import { ActingLocks } from '../metadata/locks/actingLocks.ts'
 import type { ClusterContext } from './context.ts'
-import { Dispatcher } from './dispatch/index.ts'
+import { AWAITS_USERS, Dispatcher } from './dispatch/index.ts'
 import { Forwarder } from './forward/index.ts'
 import { Handover, type HandoverOutcome } from './handover.ts'
 import type { Migration, OpenMigration } from './migration.ts'
@@ -84,6 +84,7 @@ export class Member {
       stalls: this.stalls,
       acceptsWrites: () => this.#relays || this.#acceptsHeldWrites(),
       isPaused: () => this.#rollback !== null,
+      siteProblem: () => this.siteProblem,
       runLocally: (...request) =>
         this.#relays ? this.migration!.passBack(...request) : this.#dispatcher.run(...request)
     })
@@ -162,6 +163,22 @@ export class Member {
   /** Why this node serves no new clients, or null if it does. */
   get rejectionReason(): string | null {
     return this.isStopping ? 'this broker is stopping' : this.#dispatcher.rejectionReason
+  }
+
+  /** Why this member cannot rely on its accounts, and so serves no messages; null if it can. */
+  get accountsProblem(): string | null {
+    if (this.#dispatcher.awaitsUsers) return AWAITS_USERS
+    const { accountsLease } = this.#broker
+    return accountsLease.isExpired ? accountsLease.rejection().remark : null
+  }
+
+  /** Why this member accepts no writes although it leads; null if its site does not stop it. */
+  get siteProblem(): string | null {
+    if (!this.term.isActive) return null
+    if (this.#sites.restored.awaitsMembers)
+      return 'this restored store accepts no writes until its other members have joined: start them'
+    const { leaseProblem } = this.#sites
+    return leaseProblem && `another site may have taken over: ${leaseProblem} (siteWitness)`
   }
 
   get #isSlave(): boolean {

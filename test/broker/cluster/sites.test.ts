@@ -2,11 +2,12 @@
 import { rmSync } from 'node:fs'
 import t from 'tap'
 import { findings } from '../../../src/broker/admin/conditions/index.ts'
+import { handleProbe } from '../../../src/broker/index.ts'
 import { connect } from '../../../src/client/index.ts'
 import { silentLogger } from '../../../src/platform/index.ts'
 import { RequestCode, ResponseCode } from '../../../src/protocol/index.ts'
 import { exampleOf } from '../../admin/examples.ts'
-import { serving, startBroker, TestClient, until } from '../helpers.ts'
+import { eventually, serving, startBroker, TestClient, until } from '../helpers.ts'
 import { caughtUp } from './masterAndSlave.ts'
 import { SLAVE, TwoSites } from './twoSites.ts'
 
@@ -66,10 +67,19 @@ t.test('a site that is cut off stops before the other one writes, and leads agai
   t.notMatch(await found('n0'), /siteLogQuarantined/)
 })
 
-t.test('a new group takes no write before its first lease', async t => {
-  const broker = await startBroker(t, { siteWitness: '127.0.0.1:1' })
+t.test('a new group takes no write before its first lease, or until siteWitness is cleared', async t => {
+  const broker = await startBroker(t, { siteWitness: '127.0.0.1:1', forwardHoldMillis: '0' })
   await until(() => broker.term.isActive)
   t.notOk(broker.member.acceptsWrites())
+  await until(() => broker.sites.leaseProblem !== null)
+  const reason = /the witness 127.0.0.1:1 does not respond/
+  const client = new TestClient(t, broker.address)
+  t.match(await client.send('T', 'm'), { code: ResponseCode.SERVICE_NOT_AVAILABLE, remark: reason })
+  t.match(await handleProbe(broker, '/ready'), { status: 503, body: reason })
+  const body = Buffer.from('siteWitness=\n')
+  t.equal((await client.invoke(RequestCode.UPDATE_BROKER_CONFIG, {}, body)).code, 0)
+  await eventually(async () => (await client.send('T', 'm')).code === ResponseCode.SUCCESS)
+  t.match(await handleProbe(broker, '/ready'), { status: 200 })
 })
 
 t.test('a site without its lease stores nothing that falls due, until it has one', async t => {

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { runMqadmin } from '../../../src/admin/index.ts'
 import { findings } from '../../../src/broker/admin/conditions/index.ts'
-import type { Broker } from '../../../src/broker/index.ts'
+import { type Broker, handleProbe } from '../../../src/broker/index.ts'
 import { STORE_COMMANDS } from '../../../src/launch/commands/storeCommands.ts'
 import { ResponseCode } from '../../../src/protocol/index.ts'
 import { freePorts } from '../../helpers/freePorts.ts'
@@ -92,6 +92,7 @@ t.test('a restored store waits for its members, and yields if they have a log', 
   moved.advance(60_000)
   t.equal(await send(0, 'too early'), ResponseCode.SERVICE_NOT_AVAILABLE)
   t.ok((await conditionsOf(first)).includes('restoreUnconfirmed'))
+  t.match(await handleProbe(first, '/ready'), { status: 503, body: /other members have joined/ })
   const second = await start(1)
   await until(() => first.member.acceptsWrites() && second.member.hasState())
   const third = await start(2)

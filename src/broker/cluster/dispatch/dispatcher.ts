@@ -24,7 +24,8 @@ import { type Forwarder, MemberHandshakes } from '../forward/index.ts'
 
 /** Time after which a request stops waiting for the users of a restored store, ms. */
 const USERS_WAIT_MS = 5_000
-const AWAITS_USERS =
+/** Why a restored broker with access control rejects requests. */
+export const AWAITS_USERS =
   'this restored broker serves clients once it has the users of another group: start one, or restart this broker with trustRestoredUsers=true'
 
 /** Passes requests to their handlers, on this node or at the leader. */

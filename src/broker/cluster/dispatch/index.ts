@@ -1,1 +1,1 @@
-export { Dispatcher } from './dispatcher.ts'
+export { AWAITS_USERS, Dispatcher } from './dispatcher.ts'

@@ -44,8 +44,6 @@ const LAST_POLL_MS = 1_000
 /** Sends of this size count as input, so that further ones wait in their sockets. */
 const RETAINED_BYTES_MIN = 128 * 1024
 const POLLS_REMARK = 'this member has no memory to forward more long polls: try again at the leader'
-const UNAVAILABLE_REMARK =
-  'service not available now. This broker does not lead its group and knows no leader that accepts the request, try again.'
 
 /** Runs a request on this node; implemented by the dispatcher. */
 export type RunLocally = (handler: Handler, request: RemotingCommand, caller: Caller) => void
@@ -113,6 +111,7 @@ export class Forwarder {
   readonly #stalls: Stalls
   readonly #acceptsWrites: () => boolean
   readonly #isPaused: () => boolean
+  readonly #siteProblem: () => string | null
   readonly #runLocally: RunLocally
   #held: ForwardedRequest[] = []
   /** Number of each client's requests in `#held`. */
@@ -142,6 +141,8 @@ export class Forwarder {
       acceptsWrites: () => boolean
       /** Returns whether a rollback keeps the leader from handling requests. */
       isPaused: () => boolean
+      /** See `Member.siteProblem`. */
+      siteProblem: () => string | null
       runLocally: RunLocally
     }
   ) {
@@ -155,6 +156,7 @@ export class Forwarder {
     this.#broker.members.onOpen = () => this.roleChanged()
     this.#acceptsWrites = o.acceptsWrites
     this.#isPaused = o.isPaused
+    this.#siteProblem = o.siteProblem
     this.#runLocally = o.runLocally
     this.#requestLimit = broker.limits.add({
       name: 'forwardHoldMaxRequests',
@@ -413,14 +415,21 @@ export class Forwarder {
       code: item.request.code,
       reason: error.message
     })
-    this.#reject(item)
+    this.#reject(item, `the leader may have handled the request: ${error.message}`)
   }
 
-  #reject(item: ForwardedRequest): void {
+  #reject(item: ForwardedRequest, reason = this.#siteProblem() ?? this.#leaderProblem()): void {
     const reply =
       offsetWithoutLeader(item.request, this.#broker.store) ??
-      response(ResponseCode.SERVICE_NOT_AVAILABLE, UNAVAILABLE_REMARK)
+      response(ResponseCode.SERVICE_NOT_AVAILABLE, `service not available now: ${reason}`)
     this.#respond(item, reply)
+  }
+
+  #leaderProblem(): string {
+    const { leaderId } = this.#broker.store.raft
+    return leaderId === null
+      ? `this broker has known no leader for ${Math.round(this.#trackLeader())} ms. Try again, and start a majority of its group`
+      : `the leader ${leaderId} is unreachable, busy or handing over. Try again`
   }
 
   #respond(item: ForwardedRequest, reply: RemotingCommand): void {
