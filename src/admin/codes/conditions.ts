@@ -292,14 +292,14 @@ export const conditionsCodes: LogCodes = {
     level: 'error',
     summary: 'A broker group of the cluster is missing (`groupMissing`).',
     remedy:
-      'Start its brokers, or restore their connection to the name servers. If it is gone for good, run `mqadmin removeBrokerGroup`.'
+      'Start its brokers, or restore their connection to the name servers. If it is gone for good, run `mqadmin removeBrokerGroup --force`, which gives up its messages.'
   },
   LMQ4060: {
     level: 'error',
     summary:
       'A new group serves no topics until it has the metadata of its cluster (`metadataAwaited`).',
     remedy:
-      'Start another group of the cluster, with the same access control and `innerClientAuthenticationCredentials`. If all are gone for good, run `mqadmin removeBrokerGroup` for each.'
+      'Start another group of the cluster, with the same access control and `innerClientAuthenticationCredentials`. If all are gone for good, run `mqadmin removeBrokerGroup --force` for each, which gives up their messages and users.'
   },
   LMQ4061: {
     level: 'warn',

@@ -116,6 +116,6 @@ export function isMissing({ addresses }: BrokerData): boolean {
 /** Describes a group that has no leader, or is missing. */
 export function absenceText(group: BrokerData): string {
   return isMissing(group)
-    ? `the broker group ${group.brokerName} is missing: none of its brokers is registered. Start it, or if it is gone for good: mqadmin removeBrokerGroup -b ${group.brokerName}`
+    ? `the broker group ${group.brokerName} is missing: none of its brokers is registered. Start it, or give up its messages: mqadmin removeBrokerGroup -b ${group.brokerName} --force`
     : `${group.brokerName}: no leader`
 }

@@ -13,8 +13,10 @@ import {
   responseTo,
   supersedes
 } from '../../../protocol/index.ts'
+import { RemotingError } from '../../../remoting/index.ts'
 import { CLUSTER } from '../../../store/index.ts'
 import {
+  hasAccounts,
   JOINING,
   type MetadataPeers,
   type MetadataRecord
@@ -28,7 +30,7 @@ import {
   queryNameServers,
   syncGroups
 } from '../registration/clusterGroups.ts'
-import { recordedGroups } from '../registration/storedGroups.ts'
+import { recordedGroups, removalAdvice } from '../registration/storedGroups.ts'
 import { Buckets, digestOf, idOf } from './buckets.ts'
 import { Channel, type ExchangeResponse, NoExchangeError, type ReceivedRequest } from './channel.ts'
 import { MERGING_MAX, PAGE_BYTES, Peer, type PeerHost } from './peer.ts'
@@ -37,6 +39,8 @@ import { MERGING_MAX, PAGE_BYTES, Peer, type PeerHost } from './peer.ts'
 const COMPARE_MS = 5_000
 /** Interval at which a restored group tries to reach the others, ms. */
 const UPDATE_MS = 500
+/** Time for which a new or restored group waits for groups that it can do without, ms. */
+const SILENT_MS = 3_000
 /** Time after which `syncMetadata` reports a group as busy, ms. */
 const SYNC_WAIT_MS = 2_000
 
@@ -208,7 +212,9 @@ export class MetadataExchange implements MetadataPeers, PeerHost {
 
   async #takeOver(): Promise<void> {
     const { clusterMetadata } = this.broker
-    const peers = await this.#findPeers()
+    const needsSource = hasAccounts(this.broker)
+    const all = await this.#findPeers()
+    const peers = await this.#ask(all, peer => peer.probe(), needsSource)
     const offers = new Map<string, { record: MetadataRecord; from: Peer[] }>()
     const fetch = (peer: Peer) =>
       peer.fetchAll(record => {
@@ -216,15 +222,23 @@ export class MetadataExchange implements MetadataPeers, PeerHost {
           peer
         )
       })
-    await Promise.all(peers.map(fetch))
+    await Promise.all(peers.filter(({ failure }) => failure === null).map(fetch))
     const sources = peers.filter(({ isSource }) => isSource)
-    for (const { name, failure, unstored } of peers) {
+    for (const { failure, unstored } of needsSource ? peers : [])
       if (failure === null && unstored !== null) throw new Error(unstored)
-      const sharesNothing = failure instanceof NoExchangeError && failure.needsUpgrade
-      if (sources.length === 0 && failure !== null && !sharesNothing)
-        throw new Error(`${name}: ${reasonOf(failure)}`)
+    // A group that responds may have access control, which this one must not bypass.
+    const isAwaited = ({ failure, address }: Peer): boolean =>
+      failure instanceof NoExchangeError
+        ? !failure.needsUpgrade
+        : failure !== null &&
+          (needsSource || (address !== null && !(failure instanceof RemotingError)))
+    const awaited = all.filter(peer => (peers.includes(peer) ? isAwaited(peer) : needsSource))
+    if (sources.length === 0 && awaited.length > 0) {
+      const reasons = awaited.map(({ name, failure }) => `${name}: ${reasonOf(failure ?? 'slow')}`)
+      const missing = awaited.flatMap(({ name, address }) => (address === null ? name : []))
+      throw new Error([...reasons, ...(missing.length ? [removalAdvice(missing)] : [])].join('; '))
     }
-    if (sources.length === 0 && peers.some(({ isOutdated }) => isOutdated))
+    if (sources.length === 0 && needsSource && peers.some(({ isOutdated }) => isOutdated))
       throw new Error('a restored group has yet to compare its users with the others')
     if (sources.length === 0) return
     await forEachConcurrently(
@@ -240,9 +254,9 @@ export class MetadataExchange implements MetadataPeers, PeerHost {
   async #updateRestored(): Promise<void> {
     const { sites, gate, config, logger } = this.broker
     const isTrusted = config.values.trustRestoredUsers || !gate.isOn
-    const peers = (await this.#findPeers()).filter(({ address }) => address !== null || !isTrusted)
-    const canMerge = sites.mayWrite || peers.length === 0
-    await Promise.all(peers.map(peer => (canMerge ? peer.compare() : peer.probe())))
+    const all = (await this.#findPeers()).filter(({ address }) => address !== null || !isTrusted)
+    const canMerge = sites.mayWrite || all.length === 0
+    const peers = await this.#ask(all, peer => (canMerge ? peer.compare() : peer.probe()), true)
     const hasSource = peers.some(({ isSource }) => isSource)
     const isAwaited = ({ failure }: Peer): boolean =>
       failure instanceof NoExchangeError ? !failure.needsUpgrade && !isTrusted : failure !== null
@@ -255,6 +269,32 @@ export class MetadataExchange implements MetadataPeers, PeerHost {
     if (groups === '' && canMerge) await sites.restored.markUpdated()
   }
 
+  /**
+   * Resolves to the peers for which `ask` has ended. Waits only SILENT_MS for the rest, counted
+   * from the first source if one is needed.
+   */
+  async #ask(
+    peers: readonly Peer[],
+    ask: (peer: Peer) => Promise<void>,
+    needsSource: boolean
+  ): Promise<Peer[]> {
+    const ended: Peer[] = []
+    let onSource!: () => void
+    const source = new Promise<void>(resolve => {
+      onSource = resolve
+    })
+    const all = Promise.all(
+      peers.map(async peer => {
+        await ask(peer)
+        ended.push(peer)
+        if (peer.isSource) onSource()
+      })
+    )
+    if (needsSource) await Promise.race([source, all])
+    await settlesWithin(this.broker.platform.clock, SILENT_MS, all)
+    return [...ended]
+  }
+
   /** Asks the name servers for the other groups, which the log of a new one may not list yet. */
   async #findPeers(): Promise<Peer[]> {
     const listings = await queryNameServers(this.broker, this.term)
@@ -263,7 +303,10 @@ export class MetadataExchange implements MetadataPeers, PeerHost {
       if (supersedes(record, groups.get(name))) groups.set(name, record)
     const peers = this.#members(groups)
     for (const peer of peers) {
-      const addresses = listings.flatMap(({ leaders }) => leaders.get(peer.name) ?? [])
+      // A lost machine stays listed for two minutes, and its successor may have its address.
+      const addresses = listings
+        .flatMap(({ leaders }) => leaders.get(peer.name) ?? [])
+        .filter(address => address !== this.broker.address)
       // One name server may list a former leader, so attempts alternate.
       peer.listedAddress = addresses.find(each => each !== peer.address) ?? addresses[0] ?? null
     }

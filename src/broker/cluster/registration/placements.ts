@@ -22,7 +22,7 @@ import {
   topicTypeOf
 } from '../../../protocol/index.ts'
 import { CLUSTER, type TopicSettings } from '../../../store/index.ts'
-import { type MetadataKind, valueKind } from '../../core/clusterMetadata/index.ts'
+import { hasAccounts, type MetadataKind, valueKind } from '../../core/clusterMetadata/index.ts'
 import { storedMessages } from '../../core/drain.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
@@ -36,7 +36,7 @@ import {
   queryGroups,
   queryNameServers
 } from './clusterGroups.ts'
-import { otherGroups, recordedGroups } from './storedGroups.ts'
+import { otherGroups, recordedGroups, removalAdvice } from './storedGroups.ts'
 import {
   COMPARED_POSITION,
   DELETIONS,
@@ -147,13 +147,17 @@ export class Placements {
         )
       })
     const others = otherPlacements(this.#broker, name)
-    // A new group does not know yet which of the others have the topic.
-    const hosts = clusterMetadata.isJoining ? otherGroups(this.#broker) : [...others.keys()]
+    // A new group that waits for the others does not know yet which of them have the topic.
+    const isWaiting = clusterMetadata.isJoining && hasAccounts(this.#broker)
+    const hosts = isWaiting ? otherGroups(this.#broker) : [...others.keys()]
     if (hosts.length > 0 && (await this.#areMissing(hosts, isAutomatic))) {
       if (isAutomatic) this.#rejectedMs.set(name, platform.clock.monotonicMs())
+      const reason = isWaiting
+        ? 'until this new broker group has the users of its cluster'
+        : 'again while its broker groups are missing'
       throw new PlacementError(
         ResponseCode.SERVICE_NOT_AVAILABLE,
-        `topic[${name}] is not created again while its broker groups are missing (${hosts.join(', ')}): start one, or run mqadmin deleteTopic or removeBrokerGroup`
+        `topic[${name}] is not created ${reason}: ${removalAdvice(hosts)}`
       )
     }
     const [first, ...rest] = others.values()

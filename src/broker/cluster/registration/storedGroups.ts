@@ -27,3 +27,9 @@ export function otherGroups(broker: Pick<CoreContext, 'store' | 'config'>): stri
     .flatMap(([name, { state }]) => (state === 'removed' || name === brokerName ? [] : name))
     .sort(compareText)
 }
+
+/** Returns how an operator ends the wait for missing groups. */
+export function removalAdvice(names: readonly string[]): string {
+  const commands = names.map(name => `mqadmin removeBrokerGroup -b ${name} --force`)
+  return `start ${names.join(' or ')}. To give up the messages there instead, run ${commands.join(' and ')}`
+}

@@ -1,3 +1,4 @@
+import type { AccessGate } from '../../../access/index.ts'
 import {
   forEachConcurrently,
   KeyedMutex,
@@ -90,6 +91,11 @@ export function isNewer(record: RecordVersion, known: RecordVersion | undefined)
 /** Returns whether the group is new, and has not taken over the metadata of its cluster yet. */
 export function isJoining({ tables }: Pick<Store, 'tables'>): boolean {
   return JOINING.has(tables, '')
+}
+
+/** Returns whether a new group must wait for another one, which may have revoked its accounts. */
+export function hasAccounts({ gate, config }: { gate: AccessGate; config: LiveConfig }): boolean {
+  return gate.isOn || config.settings.initialUsers.length > 0
 }
 
 /**

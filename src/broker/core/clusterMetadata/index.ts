@@ -1,5 +1,6 @@
 export {
   ClusterMetadata,
+  hasAccounts,
   isJoining,
   isNewer,
   JOINING,

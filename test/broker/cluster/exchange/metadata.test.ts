@@ -2,7 +2,7 @@
 import t from 'tap'
 import { syncMetadata } from '../../../../src/broker/cluster/exchange/index.ts'
 import { QUOTAS } from '../../../../src/broker/core/quotas/index.ts'
-import { type Broker, recordRestore } from '../../../../src/broker/index.ts'
+import { type Broker, handleProbe, recordRestore } from '../../../../src/broker/index.ts'
 import { userCommands } from '../../../../src/broker/security/auth/index.ts'
 import {
   loadYaml,
@@ -169,8 +169,8 @@ t.test(
 )
 
 t.test(
-  'a new group serves nothing while the others are down, unlike an old one',
-  withGroups({}, async (t, c) => {
+  'with accounts, a new group serves nothing while the others are down, unlike an old one',
+  withGroups(SECURED, async (t, c) => {
     await c.start('a')
     await c.run('createUser -c C -u shop -p first')
     await c.kill('a')
@@ -184,6 +184,72 @@ t.test(
     await Promise.all([c.kill('a'), c.kill('b')])
     await c.start('b')
     await c.run('topicRoute -t b')
+  })
+)
+
+for (const fault of ['stopped', 'frozen', 'lost', 'lost, and has left it its address'])
+  t.test(
+    `without accounts, a new group serves although the other one is ${fault}`,
+    withGroups({}, async (t, c) => {
+      await c.start('a')
+      await c.run('updateSubGroup -c C -g G -r 3')
+      await c.pause(COMPARED_MS)
+      const machine = c.machine('a')
+      if (fault === 'stopped') await c.kill('a')
+      else if (fault === 'frozen') c.cluster.scheduler.stall(machine.process!, 40_000)
+      else {
+        c.cluster.network.powerLost(machine)
+        machine.powerLoss()
+      }
+      const beganMs = c.cluster.scheduler.nowMs
+      const isSuccessor = fault.includes('address')
+      if (isSuccessor) machine.powerOn()
+      const b = await c.start(isSuccessor ? 'a' : 'b', { brokerName: 'b', storePathRootDir: '/b' })
+      await c.run('topicRoute -t b')
+      await c.run(`updateTopic -b ${b.address} -t T`)
+      t.ok(c.cluster.scheduler.nowMs - beganMs < 6_000)
+      if (isSuccessor) return
+      if (fault === 'lost') machine.powerOn()
+      if (fault !== 'frozen') await c.start('a')
+      await c.until(() => b.groups.find('G')?.retryMaxTimes === 3)
+    })
+  )
+
+t.test(
+  'with accounts, a new group says for whom it waits, and serves after the advised command',
+  withGroups(SECURED, async (t, c) => {
+    await c.start('a')
+    await c.kill('a')
+    const b = await c.start('b')
+    const advice = /start a\. .* run mqadmin (removeBrokerGroup -b a --force)/
+    t.match(await handleProbe(b, '/ready'), { status: 503, body: advice })
+    t.match(await c.run('check', 2), advice)
+    const rejection = await c.run(`updateTopic -b ${b.address} -t T`, 1)
+    t.match(rejection, 'until this new broker group has the users')
+    await c.run(advice.exec(rejection)![1]!)
+    await c.until(async () => (await handleProbe(b, '/ready'))?.status === 200)
+    await c.run('updateTopic -c C -t T')
+    await c.run('check')
+  })
+)
+
+t.test(
+  'a new or restored group that has the users of one group does not wait for a frozen one',
+  withGroups(SECURED, async (t, c) => {
+    await Promise.all([c.start('a'), c.start('b')])
+    await c.run('createUser -c C -u shop -p first')
+    const { scheduler } = c.cluster
+    const beganMs = scheduler.nowMs
+    scheduler.stall(c.machine('a').process!, 60_000)
+    const added = await c.start('c')
+    await c.until(() => !added.clusterMetadata.isJoining)
+    t.equal(usersOf(added), 'shop')
+    const { disk } = c.machine('c').process!.platform
+    await recordRestore(disk, '/store', { restoredIndex: 0, restoredMembers: 1 })
+    await c.kill('c')
+    const { sites } = await c.start('c')
+    await c.until(() => !sites.restored.isOutdated)
+    t.ok(scheduler.nowMs - beganMs < 15_000)
   })
 )
 
@@ -374,6 +440,7 @@ t.test(
         20_000
       )
     t.match(await ask(), { code: 14, remark: /trustRestoredUsers/ })
+    t.match(await handleProbe(a, '/ready'), { status: 503, body: /trustRestoredUsers/ })
     await c.start('c')
     t.equal((await ask()).code, 16)
     await c.run('check')
