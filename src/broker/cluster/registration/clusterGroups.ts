@@ -41,8 +41,8 @@ export interface GroupListing {
   readonly leaders: ReadonlyMap<string, string | undefined>
   /** Whether it has restarted, and still waits for groups. */
   readonly isPartial: boolean
-  /** The first log of this group's name; undefined if it knows none, or was not asked. */
-  readonly firstLogId?: string | undefined
+  /** The first log of each broker name; empty if it was not asked. */
+  readonly firstLogIds: ReadonlyMap<string, string>
 }
 
 type OnListed = (term: LeaderTerm, listing: GroupListing) => void
@@ -198,14 +198,31 @@ class GroupSync {
     this.isNameChecked = true
   }
 
-  async #leapIfReplacing({ records, firstLogId }: GroupListing): Promise<void> {
+  async #leapIfReplacing({ records, firstLogIds }: GroupListing): Promise<void> {
     const { store, config } = this.#broker
     const { brokerName } = config.settings
     const { logId } = store.raft.status()
     // 0.4.0 saves no log id, and the other groups restore only the record at a new name server.
     const hasFormerRecord = records.has(brokerName) && !STORED_GROUPS.has(store.tables, brokerName)
-    if (hasFormerRecord || (firstLogId ?? logId) !== logId)
+    if (hasFormerRecord || (firstLogIds.get(brokerName) ?? logId) !== logId)
       await leapOverFormerLog(this.#broker, this.#term)
+  }
+
+  /**
+   * Returns the records, with the former name of a renamed store as removed: nothing is missing.
+   * Only the first exchange does so, because a copy of a disk has the log of a group that goes on.
+   */
+  #withoutFormerName({ records, leaders, firstLogIds }: GroupListing): Map<string, GroupRecord> {
+    const { store, config, platform, address } = this.#broker
+    const result = new Map(records)
+    if (STORED_GROUPS.has(store.tables, config.settings.brokerName)) return result
+    const { logId } = store.raft.status()
+    for (const [name, record] of records) {
+      const isOwn = firstLogIds.get(name) === logId && STORED_GROUPS.has(store.tables, name)
+      if (isOwn && (leaders.get(name) ?? address) === address)
+        result.set(name, nextGroupRecord(record, 'removed', platform.clock.wallMs()))
+    }
+    return result
   }
 
   syncAll(): void {
@@ -255,7 +272,10 @@ class GroupSync {
     if (!listing.isPartial && listing.leaders.get(brokerName)) state.lastListed = state.listed
     // A name server that has restarted may have lost its file too.
     if (!withLogId && !remote.has(brokerName)) [state.hasLogId, state.isDue] = [false, true]
-    await this.#writing.run(() => this.#leapIfReplacing(listing).then(() => this.#merge(remote)))
+    await this.#writing.run(async () => {
+      await this.#leapIfReplacing(listing)
+      await this.#merge(this.#withoutFormerName(listing))
+    })
     this.#onListed(this.#term, listing)
     const newer = [...recordedGroups(this.#broker)].filter(([name, record]) =>
       supersedes(record, remote.get(name))
@@ -272,7 +292,7 @@ class GroupSync {
     const { logId } = this.#broker.store.raft.status()
     const entry = { namespace: GROUP_LOGS, key: brokerName, value: logId }
     // The first id stays, so an empty broker that takes the name cannot make that log leap.
-    if (listing.firstLogId === undefined)
+    if (!listing.firstLogIds.has(brokerName))
       await invoke(this.#broker, address, requestOf(RequestCode.PUT_KV_CONFIG, entry))
     state.hasLogId = true
   }
@@ -324,17 +344,16 @@ export async function queryGroups(
     const body = await invoke(broker, address, request)
     return body === null ? new Map() : KVTable.decode(body).table
   }
-  const [texts, logIds] = await Promise.all([
+  const [texts, firstLogIds] = await Promise.all([
     list(GROUP_RECORDS),
-    withLogId ? list(GROUP_LOGS) : null
+    withLogId ? list(GROUP_LOGS) : new Map<string, string>()
   ])
-  const firstLogId = logIds?.get(broker.config.settings.brokerName)
   const records = parseGroupRecords(texts, broker.platform.clock.wallMs())
   const info = await invoke(broker, address, requestOf(RequestCode.GET_BROKER_CLUSTER_INFO))
   const { brokerAddrTable, awaitedGroups } = ClusterInfo.decode(info)
   const groups = [...brokerAddrTable]
   const leaders = new Map(groups.map(([name, { brokerAddrs }]) => [name, brokerAddrs.get(0)]))
-  return { records, leaders, isPartial: Boolean(awaitedGroups), firstLogId }
+  return { records, leaders, isPartial: Boolean(awaitedGroups), firstLogIds }
 }
 
 /** Resolves to the response's body; null if the namespace does not exist. */

@@ -216,6 +216,21 @@ for (const fault of ['stopped', 'frozen', 'lost', 'lost, and has left it its add
   )
 
 t.test(
+  'a store that starts under another name does not miss its former one',
+  withGroups({}, async (t, c) => {
+    await Promise.all([c.start('a'), c.start('b'), c.start('c')])
+    await c.run('updateTopic -c C -t T -o true')
+    await Promise.all([c.kill('a'), c.kill('c')])
+    await c.start('a', { brokerName: 'renamed' })
+    t.match(await c.run('check', 2), /broker group c is missing/)
+    await c.start('c')
+    await c.pause(COMPARED_MS)
+    await c.run('check')
+    await c.run('updateTopic -c C -t New')
+  })
+)
+
+t.test(
   'with accounts, a new group says for whom it waits, and serves after the advised command',
   withGroups(SECURED, async (t, c) => {
     await c.start('a')
