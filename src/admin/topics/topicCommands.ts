@@ -137,7 +137,13 @@ export const deleteTopic = command({
     const groups = groupsIn(await context.admin.nameServers.membership(), clusterName)
     if (!groups.some(isMissing) && !(await hasTopic(context, clusterName, topic)))
       throw new CommandError(`the cluster ${clusterName} has no topic ${topic}`)
-    await context.admin.deleteTopic(clusterName, topic)
+    const pending = await context.admin.deleteTopic(clusterName, topic)
+    // The deletion covers the groups that the query has missed.
+    context.omissions.take()
+    if (pending.length > 0)
+      context.warn(
+        `The broker groups that were not reached (${pending.join(', ')}) delete ${topic} and its messages when they are back. To keep those, create the topic again before then`
+      )
     yield { topic, clusterName }
   },
   text: ({ topic, clusterName }) => deletedTopicText(topic, clusterName)

@@ -283,26 +283,46 @@ export class Admin {
   }
 
   /**
-   * Deletes the topic on all leaders of the cluster and on all name servers. A group that is not
-   * reached causes an error, and deletes the topic when it is back unless that is in use again.
+   * Deletes the topic on all leaders of the cluster and on all name servers. Resolves to the groups
+   * that were not reached, and delete it when they are back unless it is in use again.
    *
-   * @throws {@link ClientError} as for `eachLeader` and `topics.delete`.
+   * @throws {@link ClientError} as for `eachLeader` and `topics.delete`, unless the cluster has
+   *   recorded the deletion for that group. The message names the groups that may delete it later.
    */
-  async deleteTopic(cluster: string, topic: string): Promise<void> {
-    const reached: string[] = []
-    const errors = await this.#atLeaders(cluster, async address => {
-      await this.topics.delete(address, topic)
-      reached.unshift(address)
-    })
-    // A broker that rejects the deletion keeps the topic, which then still needs its route.
-    if (!errors.some(error => error instanceof ClientError && error.code === 'REFUSED')) {
-      if (errors.length > 0 && reached[0] !== undefined)
-        await this.caller
-          .request(reached[0], RequestCode.DELETE_TOPIC_IN_BROKER, { topic, forCluster: true })
-          .catch(error => errors.push(error))
-      await this.nameServers.deleteTopic(topic, cluster).catch(error => errors.push(error))
+  async deleteTopic(cluster: string, topic: string): Promise<string[]> {
+    const failures = new Map<string, unknown>()
+    let reached: string | undefined
+    for await (const group of this.eachGroup(cluster)) {
+      const address = leaderAddress(group)
+      try {
+        if (address === null) throw new ClientError('NO_LEADER', absenceText(group))
+        await this.topics.delete(address, topic)
+        reached = address
+      } catch (error) {
+        failures.set(group.brokerName, error)
+      }
     }
+    // A broker that rejects the deletion keeps the topic, which then still needs its route.
+    if ([...failures.values()].some(each => each instanceof ClientError && each.code === 'REFUSED'))
+      throwAll([...failures.values()])
+    const errors: unknown[] = []
+    let pending: string[] = []
+    if (failures.size > 0 && reached !== undefined) {
+      const fields = { topic, forCluster: true }
+      const response = await this.caller
+        .request(reached, RequestCode.DELETE_TOPIC_IN_BROKER, fields)
+        .catch(error => void errors.push(error))
+      // A broker of 0.5.0 records the deletion without saying for which groups.
+      const recorded = response?.header.pendingGroups?.split(';')
+      pending = [...failures.keys()].filter(name => recorded?.includes(name) !== false)
+      for (const name of recorded ?? []) failures.delete(name)
+    }
+    await this.nameServers.deleteTopic(topic, cluster).catch(error => errors.push(error))
+    errors.unshift(...failures.values())
+    if (errors.length > 0 && pending.length > 0)
+      errors.push(new Error(`${pending.join(', ')} may still delete ${topic} and its messages`))
     throwAll(errors)
+    return pending
   }
 
   /**

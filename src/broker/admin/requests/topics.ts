@@ -207,8 +207,9 @@ export const topicAdminHandlers: Handlers<AdminContext> = {
     if (rejection !== null) return rejection
     const { term } = broker
     await removeTopic(term, topic, caller, broker)
-    if (request.header.forCluster === true) await term.get(Placements).deleteElsewhere(topic)
-    return success()
+    if (request.header.forCluster !== true) return success()
+    const pending = await term.get(Placements).deleteElsewhere(topic)
+    return responseTo(request, { pendingGroups: pending.join(';') })
   },
 
   /** The replicated table. Any member can respond. */

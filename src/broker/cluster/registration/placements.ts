@@ -150,11 +150,15 @@ export class Placements {
     // A new group that waits for the others does not know yet which of them have the topic.
     const isWaiting = clusterMetadata.isJoining && hasAccounts(this.#broker)
     const hosts = isWaiting ? otherGroups(this.#broker) : [...others.keys()]
-    if (hosts.length > 0 && (await this.#areMissing(hosts, isAutomatic))) {
+    // A send cannot say how many priorities a topic has.
+    const isFixed = ({ kind, queues }: Placement): boolean =>
+      queues !== undefined || kind === 'static' || (isAutomatic && kind !== undefined)
+    const needsHost = isWaiting || [...others.values()].some(isFixed)
+    if (needsHost && hosts.length > 0 && (await this.#areMissing(hosts, isAutomatic))) {
       if (isAutomatic) this.#rejectedMs.set(name, platform.clock.monotonicMs())
       const reason = isWaiting
         ? 'until this new broker group has the users of its cluster'
-        : 'again while its broker groups are missing'
+        : 'here while its broker groups are missing, because it has an order to keep'
       throw new PlacementError(
         ResponseCode.SERVICE_NOT_AVAILABLE,
         `topic[${name}] is not created ${reason}: ${removalAdvice(hosts)}`
@@ -213,15 +217,21 @@ export class Placements {
     if (isByOperator) await clusterMetadata.peers?.pushed()
   }
 
-  /** Makes the other groups delete the topic as they have it now, also those that are away. */
-  async deleteElsewhere(topic: string): Promise<void> {
-    const { clusterMetadata } = this.#broker
+  /**
+   * Makes the other groups delete the topic as they have it now, also those that are away.
+   * Resolves to the groups that have yet to do so.
+   */
+  async deleteElsewhere(topic: string): Promise<string[]> {
+    const { clusterMetadata, store } = this.#broker
     for (const name of otherPlacements(this.#broker, topic).keys()) {
       const key = placementKey(topic, name)
       const version = clusterMetadata.versionOf(PLACEMENT, key)?.version ?? 0
       const { value } = DELETIONS.put(key, version)
       await clusterMetadata.change(this.#term, DELETION, key, () => value, CLUSTER)
     }
+    return otherGroups(this.#broker).filter(name =>
+      DELETIONS.has(store.tables, placementKey(topic, name))
+    )
   }
 
   /** A cluster of one group keeps no placements. */

@@ -36,7 +36,6 @@ export const topicRequests = {
       more: (_, body) => [{ topics: body.topicConfigList.map(({ topicName }) => topicName) }]
     }
   }),
-  /** `forCluster` is an extension: the other groups delete the topic too, when they are back. */
   /**
    * Takes over the topic of a draining group: read-only, unless it `opens`. `repeats` and
    * `replaces` are the parts of `ROUTE_REPEATS`. `position` is the end of the log.
@@ -52,8 +51,10 @@ export const topicRequests = {
     fields: { topic: text, position: long },
     permission: servers
   }),
+  /** `forCluster` is an extension: the `pendingGroups` delete the topic when they are back. */
   DELETE_TOPIC_IN_BROKER: define(215, ['leader', 'writes', 'errorCode'], {
     fields: { topic: text, forCluster: flag },
+    response: { pendingGroups: optText },
     permission: { actions: DELETE, topic: 'topic' }
   }),
   DELETE_TOPIC_IN_BROKER_LIST: define(5002, ['leader', 'writes', 'errorCode'], {

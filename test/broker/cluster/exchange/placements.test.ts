@@ -54,34 +54,91 @@ async function restartNameServers({ cluster }: SimulatedGroups): Promise<void> {
 }
 
 t.test(
-  'the topics of a missing group are not created in another, unlike new ones',
+  'the ordered topics of a missing group are not created in another, unlike new ones',
   withGroups({}, async (t, c) => {
     const admin = new Admin(optionsOf(c))
     const a = await c.start('a')
-    await c.run('updateTopic -c C -t Plain')
+    await c.run(`updateTopic -c C -t Fixed ${ORDERED.Fixed}`)
     await c.run(`updateTopic -c C -t Keyed ${ORDERED.Keyed}`)
     t.equal(placementsAt(a), '', 'a single group keeps none')
     const b = await c.start('b')
     for (const broker of [a, b]) t.equal(await send(admin, broker, 'Both'), ResponseCode.SUCCESS)
     await c.kill('a')
     await restartNameServers(c)
-    t.equal(await send(admin, b, 'Plain'), ResponseCode.SERVICE_NOT_AVAILABLE)
-    t.match(await c.run(`updateTopic -b ${b.address} -t Plain`, 1), 'groups are missing (a)')
+    t.equal(await send(admin, b, 'Fixed'), ResponseCode.SERVICE_NOT_AVAILABLE)
+    t.match(await c.run(`updateTopic -b ${b.address} -t Fixed`, 1), /are missing.*: start a\./)
     const mq = await connect({ ...optionsOf(c), retryWithinMs: 60_000 })
     t.equal((await mq.send('New', 1)).queue.brokerName, 'b')
     const declared = topic<number>('Keyed', { orderBy: 'key' })
-    const waiting = [mq.send('Plain', 1), mq.send(declared, 1, { shardingKey: 'k' })]
+    const waiting = [mq.send('Fixed', 1), mq.send(declared, 1, { shardingKey: 'k' })]
     await c.pause(1_000)
     await c.start('a')
     for (const { queue } of await Promise.all(waiting)) t.equal(queue.brokerName, 'a')
-    t.equal(await send(admin, b, 'Plain'), ResponseCode.TOPIC_NOT_EXIST, 'a stale route')
-    t.equal(placementsAt(b), 'Both@a,Both@b,Keyed@a,New@b,Plain@a')
+    t.equal(await send(admin, b, 'Fixed'), ResponseCode.TOPIC_NOT_EXIST, 'a stale route')
+    t.equal(placementsAt(b), 'Both@a,Both@b,Fixed@a,Keyed@a,New@b')
 
     c.cluster.network.powerLost(c.machine('a'))
     c.machine('a').powerLoss()
     const late = await connect(optionsOf(c))
     const sent = await late.send(topic<number>('Late', { queues: 2 }), 1)
     t.equal(sent.queue.brokerName, 'b', 'while a silent group is still in the routes')
+  })
+)
+
+t.test(
+  'an ordinary topic of a missing group gets queues at another, and loses no message',
+  withGroups({}, async (t, c) => {
+    const admin = new Admin(optionsOf(c))
+    const names = ['ByOperator', 'BySend']
+    const [a, b] = await Promise.all([c.start('a'), c.start('b')])
+    for (const name of names) await send(admin, a, name)
+    await c.run(`updateTopic -b ${a.address} -t Urgent -a +message.type=PRIORITY`)
+    await c.kill('a')
+    for (const name of ['ByOperator', 'Urgent'])
+      await c.run(`updateTopic -b ${b.address} -t ${name}`)
+    t.same(b.topics.find('Urgent')?.attributes, { 'message.type': 'PRIORITY' })
+    for (const name of names) t.equal(await send(admin, b, name), ResponseCode.SUCCESS)
+    const back = await c.start('a')
+    await c.pause(12_000)
+    for (const name of names)
+      for (const { store } of [back, b]) t.equal(store.queues.count(name, 0, 0), 1)
+    await c.run('check')
+  })
+)
+
+t.test(
+  'the advice for an ordered topic of a lost group ends the rejection, and deletes nothing',
+  withGroups({}, async (t, c) => {
+    const admin = new Admin(optionsOf(c))
+    const [a, b] = await Promise.all([c.start('a'), c.start('b')])
+    const create = ({ address }: Broker, status = 0) =>
+      c.run(`updateTopic -b ${address} -t T ${ORDERED.Keyed}`, status)
+    await create(a)
+    t.equal(await send(admin, a, 'T'), ResponseCode.SUCCESS)
+    await c.kill('a')
+    await c.run(/run mqadmin (.* --force)/.exec(await create(b, 1))![1]!)
+    await create(b)
+    t.equal(await send(admin, b, 'T'), ResponseCode.SUCCESS)
+    const { store } = await c.start('a')
+    await c.pause(12_000)
+    t.equal(store.queues.count('T', 0, 0), 1)
+  })
+)
+
+t.test(
+  'a deleteTopic that fails deletes nothing later, except at the groups that it names',
+  withGroups({}, async (t, c) => {
+    const admin = new Admin(optionsOf(c))
+    const [a] = await Promise.all([c.start('a'), c.start('b'), c.start('c')])
+    for (const name of ['Kept', 'Named']) await send(admin, a, name)
+    await c.pause(12_000)
+    await Promise.all(['a', 'b', 'c'].map(name => c.kill(name)))
+    t.notMatch(await c.run('deleteTopic -c C -t Kept', 1), 'still delete')
+    await c.start('b')
+    t.match(await c.run('deleteTopic -c C -t Named', 1), /c is missing.*; a may still delete Named/)
+    const { topics } = await c.start('a')
+    await c.until(() => topics.find('Named') === undefined)
+    t.ok(topics.find('Kept'))
   })
 )
 
@@ -100,6 +157,7 @@ t.test(
       t.match(await c.run(`updateTopic -c C -t ${name} -p 4`), `not created at ${b.address}`)
       t.same([a.topics.find(name)?.perm, b.topics.find(name)], [4, undefined])
     }
+    await c.run(`updateTopic -b ${b.address} -t Keyed ${ORDERED.Keyed}`)
     await c.run('updateTopic -c C -t Fifo')
     t.same(b.topics.find('Fifo')?.attributes, { 'message.type': 'FIFO' })
     await b.term.execute({ type: 'putTopic', topic: newTopic('Compacted', 1) }, CLUSTER)
@@ -158,7 +216,8 @@ t.test(
     await c.pause(12_000)
     t.equal(b.store.lookups.endPosition, endPosition, 'comparisons add nothing to an idle log')
     await c.kill('b')
-    for (const name of [...deleted, 'Only']) await c.run(`deleteTopic -c C -t ${name}`, 1)
+    for (const name of [...deleted, 'Only']) 
+      t.match(await c.run(`deleteTopic -c C -t ${name}`), `(b) delete ${name} and its messages`)
     await admin.topics.delete(a.address, 'AtOne')
     t.equal(await send(admin, a, 'Again'), ResponseCode.SUCCESS)
     await c.kill('a')
