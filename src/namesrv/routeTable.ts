@@ -247,7 +247,9 @@ export class RouteTable {
         (term === group.leaderTerm && (registration.topicChanges ?? 0) < (group.topicChanges ?? 0))
       if (registration.isRelayed === true && isBehind) return 'the member that relays it is behind'
       if (brokerId !== LEADER_ID || leader?.brokerAddr === brokerAddr) return null
-      if (term < group.leaderTerm)
+      // A group that began empty has low terms, and its followers would keep the old one here.
+      const isOutdated = [...group.members.values()].some(each => each.version.stateVersion > term)
+      if (term < group.leaderTerm && isOutdated)
         return `it claims id 0 for term ${term}, but term ${group.leaderTerm} has a leader`
       // A term has one leader, so this is a second broker of the same name. Brokers without terms
       // replace each other, as in RocketMQ.

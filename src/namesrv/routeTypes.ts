@@ -85,7 +85,7 @@ export interface BrokerGroup {
   readonly members: Map<number, Member>
   /** Its topics, so that removing the group takes time proportional to their number. */
   readonly topics: Set<string>
-  /** Highest term that claimed id 0. Another address with a lower term is rejected. */
+  /** Term of the last id 0. A lower one is rejected while a member has a higher one. */
   leaderTerm: number
   /** Monotonic time at which its last leader left, ms; undefined if none has. */
   leaderlessSinceMs?: number | undefined
