@@ -58,7 +58,11 @@ export function routeHandlers(context: NameServerContext): NameServerHandlers {
   const route = ({ header, language }: RequestOf<'GET_ROUTEINFO_BY_TOPIC'>): RemotingCommand => {
     const { topic, leadersOnly = false, canRepeat = false } = header
     // Clients keep their last route after this error.
-    if (!warmUp.isReadyFor(topic)) return response(ResponseCode.SYSTEM_ERROR, NOT_READY)
+    if (!warmUp.isReadyFor(topic)) {
+      const awaited = [...warmUp.awaitedGroups().keys()].join(', ') || 'the brokers'
+      const remark = `${NOT_READY}: it has just started, and waits for ${awaited} to register, for ${config.values.waitSecondsForService} s at most`
+      return response(ResponseCode.SYSTEM_ERROR, remark)
+    }
     const body = routeOf(context, topic, {
       leadersOnly,
       needsAddresses: canRepeat || language === LanguageCode.GO,

@@ -185,7 +185,7 @@ t.test(
     for (const restart of ['first', 'second']) {
       await restartNameServers(c)
       await c.pause(2_500)
-      await t.rejects(listOf('Plain'), /not ready/, restart)
+      await t.rejects(listOf('Plain'), /not ready: .* waits for b to register/, restart)
     }
     for (const { ip } of nameServers) network.unblock(c.machine('b').ip, ip)
     await c.pause(9_000)
