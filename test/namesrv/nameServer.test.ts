@@ -272,22 +272,25 @@ t.test('a deposed leader that wakes up does not take id 0 back, nor change topic
   t.equal(await seen(client, 'T'), '0=a:1 / perm 6 queues 4')
 })
 
-t.test('a group that began empty gets id 0 when the last member of the former one is gone', async t => {
-  const peer = await (await startNameServer(t)).connect()
-  const join = (id: number, addr: string, stateVersion: number) =>
-    register(peer, { id, addr, version: { stateVersion }, topics: { T: {} } })
-  const leave = (brokerAddr: string) =>
-    invoke(peer, RequestCode.UNREGISTER_BROKER, { brokerName: 'b', brokerAddr })
-  await join(0, 'old:1', 9)
-  await join(3, 'old:3', 9)
-  await leave('old:1')
-  await join(2, 'new:2', 1)
-  await join(0, 'new:1', 1)
-  t.equal(await seen(peer, 'T'), '2=new:2 3=old:3 / perm 6 queues 4')
-  await leave('old:3')
-  await join(0, 'new:1', 1)
-  t.equal(await seen(peer, 'T'), '0=new:1 2=new:2 / perm 6 queues 4')
-})
+t.test(
+  'a group that began empty gets id 0 when the last member of the former one is gone',
+  async t => {
+    const peer = await (await startNameServer(t)).connect()
+    const join = (id: number, addr: string, stateVersion: number) =>
+      register(peer, { id, addr, version: { stateVersion }, topics: { T: {} } })
+    const leave = (brokerAddr: string) =>
+      invoke(peer, RequestCode.UNREGISTER_BROKER, { brokerName: 'b', brokerAddr })
+    await join(0, 'old:1', 9)
+    await join(3, 'old:3', 9)
+    await leave('old:1')
+    await join(2, 'new:2', 1)
+    await join(0, 'new:1', 1)
+    t.equal(await seen(peer, 'T'), '2=new:2 3=old:3 / perm 6 queues 4')
+    await leave('old:3')
+    await join(0, 'new:1', 1)
+    t.equal(await seen(peer, 'T'), '0=new:1 2=new:2 / perm 6 queues 4')
+  }
+)
 
 t.test('a second broker of the same name and term waits until the first is gone', async t => {
   const { connect } = await startNameServer(t)

@@ -49,24 +49,27 @@ t.test('the second broker is rejected, with lines that make both one group', asy
   t.equal(second.store.queues.maxOffset('Orders', 0), 1)
 })
 
-t.test('an empty broker that reaches the name server later stays out until it is renamed', async t => {
-  const { settings, first } = await withFirst(t)
-  const storePathRootDir = newDirectory()
-  const second = await startBroker(t, { storePathRootDir })
-  await serving(second)
-  second.config.update([['namesrvAddr', settings.namesrvAddr]])
-  await until(() => second.registration.conflictingAddress !== null)
-  await halt(first)
-  second.registration.registerNow()
-  await second.topics.ensureDeadLetter('g')
-  t.strictSame(await names(second), [`nameHeldByOther: ${first.address}`])
-  t.match(await handleProbe(second, '/ready'), { status: 503, body: first.address })
-  await halt(second)
-  await serving(await startBroker(t, { ...settings, storePathRootDir, brokerName: 'own' }))
-  const nameServer = new TestClient(t, settings.namesrvAddr)
-  const route = () => nameServer.invoke(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: 'own' })
-  await eventually(async () => (await route()).code === 0)
-})
+t.test(
+  'an empty broker that reaches the name server later stays out until it is renamed',
+  async t => {
+    const { settings, first } = await withFirst(t)
+    const storePathRootDir = newDirectory()
+    const second = await startBroker(t, { storePathRootDir })
+    await serving(second)
+    second.config.update([['namesrvAddr', settings.namesrvAddr]])
+    await until(() => second.registration.conflictingAddress !== null)
+    await halt(first)
+    second.registration.registerNow()
+    await second.topics.ensureDeadLetter('g')
+    t.strictSame(await names(second), [`nameHeldByOther: ${first.address}`])
+    t.match(await handleProbe(second, '/ready'), { status: 503, body: first.address })
+    await halt(second)
+    await serving(await startBroker(t, { ...settings, storePathRootDir, brokerName: 'own' }))
+    const nameServer = new TestClient(t, settings.namesrvAddr)
+    const route = () => nameServer.invoke(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: 'own' })
+    await eventually(async () => (await route()).code === 0)
+  }
+)
 
 t.test('after the first broker is gone, only a non-replica takes its name', async t => {
   const { settings, first } = await withFirst(t)

@@ -67,20 +67,26 @@ t.test('a site that is cut off stops before the other one writes, and leads agai
   t.notMatch(await found('n0'), /siteLogQuarantined/)
 })
 
-t.test('a new group takes no write before its first lease, or until siteWitness is cleared', async t => {
-  const broker = await startBroker(t, { siteWitness: '127.0.0.1:1', forwardHoldMillis: '0' })
-  await until(() => broker.term.isActive)
-  t.notOk(broker.member.acceptsWrites())
-  await until(() => broker.sites.leaseProblem !== null)
-  const reason = /the witness 127.0.0.1:1 does not respond/
-  const client = new TestClient(t, broker.address)
-  t.match(await client.send('T', 'm'), { code: ResponseCode.SERVICE_NOT_AVAILABLE, remark: reason })
-  t.match(await handleProbe(broker, '/ready'), { status: 503, body: reason })
-  const body = Buffer.from('siteWitness=\n')
-  t.equal((await client.invoke(RequestCode.UPDATE_BROKER_CONFIG, {}, body)).code, 0)
-  await eventually(async () => (await client.send('T', 'm')).code === ResponseCode.SUCCESS)
-  t.match(await handleProbe(broker, '/ready'), { status: 200 })
-})
+t.test(
+  'a new group takes no write before its first lease, or until siteWitness is cleared',
+  async t => {
+    const broker = await startBroker(t, { siteWitness: '127.0.0.1:1', forwardHoldMillis: '0' })
+    await until(() => broker.term.isActive)
+    t.notOk(broker.member.acceptsWrites())
+    await until(() => broker.sites.leaseProblem !== null)
+    const reason = /the witness 127.0.0.1:1 does not respond/
+    const client = new TestClient(t, broker.address)
+    t.match(await client.send('T', 'm'), {
+      code: ResponseCode.SERVICE_NOT_AVAILABLE,
+      remark: reason
+    })
+    t.match(await handleProbe(broker, '/ready'), { status: 503, body: reason })
+    const body = Buffer.from('siteWitness=\n')
+    t.equal((await client.invoke(RequestCode.UPDATE_BROKER_CONFIG, {}, body)).code, 0)
+    await eventually(async () => (await client.send('T', 'm')).code === ResponseCode.SUCCESS)
+    t.match(await handleProbe(broker, '/ready'), { status: 200 })
+  }
+)
 
 t.test('a site without its lease stores nothing that falls due, until it has one', async t => {
   const sites = await TwoSites.start(t, 1, siteWitness => ({ siteWitness }))

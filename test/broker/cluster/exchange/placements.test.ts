@@ -216,7 +216,7 @@ t.test(
     await c.pause(12_000)
     t.equal(b.store.lookups.endPosition, endPosition, 'comparisons add nothing to an idle log')
     await c.kill('b')
-    for (const name of [...deleted, 'Only']) 
+    for (const name of [...deleted, 'Only'])
       t.match(await c.run(`deleteTopic -c C -t ${name}`), `(b) delete ${name} and its messages`)
     await admin.topics.delete(a.address, 'AtOne')
     t.equal(await send(admin, a, 'Again'), ResponseCode.SUCCESS)
