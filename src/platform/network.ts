@@ -11,7 +11,7 @@ export interface Socket {
   readonly localPort: number
   /** Bytes passed to `write` that the operating system has not accepted yet. */
   readonly bufferedBytes: number
-  /** Bytes that the operating system has accepted. It also grows during one large write. */
+  /** Bytes that the peer, or else the operating system, has accepted, also within one write. */
   readonly sentBytes?: number
   onConnect(callback: () => void): void
   onData(receiveBuffer: ReceiveBuffer): void

@@ -338,8 +338,8 @@ export class SocketConnection implements OwnedConnection {
     if (this.#connected) {
       this.#checkSocket()
       const stall = this.outputStall
-      const sentBytes = this.#socket.sentBytes ?? this.#submittedBytes - this.#socketBytes
-      stall.observe(this.#socketBytes > 0 ? sentBytes : null)
+      const unsent = this.#socketBytes
+      stall.observe(unsent > 0 ? (this.#socket.sentBytes ?? this.#submittedBytes - unsent) : null)
       if (stall.stalledMs >= limits.outputStallMs)
         this.drop(`read none of ${this.bufferedBytes} pending bytes for ${limits.outputStallMs} ms`)
       else if (stall.isStalled && this.#reserved?.isContended)

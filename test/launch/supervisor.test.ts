@@ -86,6 +86,19 @@ t.test('a single broker', async t => {
     t.not(brokerOf(supervisor), broker)
   })
 
+  await t.test('accepts connections without its supervisor, also after a crash', async t => {
+    const isServed = async (): Promise<boolean> => {
+      process.kill(supervisor, 'SIGSTOP')
+      const command = request(RequestCode.GET_BROKER_RUNTIME_INFO)
+      const replies = [1, 2, 3].map(() => remotingClient(t).invoke(address, command, 2_000))
+      const results = await Promise.allSettled(replies)
+      process.kill(supervisor, 'SIGCONT')
+      return results.every(({ status }) => status === 'fulfilled')
+    }
+    // The supervisor shares the port when it has read that the broker is ready.
+    t.ok(await eventually(isServed))
+  })
+
   const linux = { skip: process.platform !== 'linux' }
   await t.test("responds to the open pull of RocketMQ's client after a crash", linux, async t => {
     const store = () =>

@@ -135,7 +135,7 @@ t.test('the limit holds at the supervisor while the broker is gone', async t => 
   const ports = new Ports((message, socket) => {
     if (message.type === 'listening') listening(message.port)
     if (message.type === 'connection') given += 1
-    socket?.destroy()
+    if (socket instanceof net.Socket) socket.destroy()
   })
   const listen = (port: number): Promise<number> =>
     new Promise(resolve => {

@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process'
-import type net from 'node:net'
 import process from 'node:process'
+import { handleSender } from '../../platform/process/handleSender.ts'
 import { releaseExecutablePagesLater } from '../../platform/process/releaseProgram.ts'
 import {
   type FromBroker,
@@ -9,7 +9,7 @@ import {
   START_CONTEXT_VARIABLE,
   type StartContext
 } from '../../platform/process/supervision.ts'
-import { Ports } from './ports.ts'
+import { Ports, type Send } from './ports.ts'
 
 /** Restart backoff for a broker that does not stay up for `STABLE_UPTIME_MS`, ms. */
 const BACKOFF_MS = [0, 1_000, 2_000, 4_000, 8_000, 16_000, 30_000]
@@ -42,7 +42,9 @@ const SIGNALS = ['SIGTERM', 'SIGINT', 'SIGHUP'] as const
 export class BrokerProcess {
   readonly #command: string
   readonly #args: readonly string[]
-  readonly #ports = new Ports((message, socket) => this.#send(message, socket))
+  readonly #ports = new Ports((message, handle) => this.#send(message, handle))
+  /** A dead broker loses the message; `#ended` cleans up. */
+  #send: Send = () => {}
   #child: ChildProcess | null = null
   #startedMs = 0
   /** Whether it has served clients before. */
@@ -77,9 +79,8 @@ export class BrokerProcess {
       env: { ...process.env, [START_CONTEXT_VARIABLE]: JSON.stringify(startContext) }
     })
     this.#child = child
-    child.on('message', (message, socket) =>
-      this.#onMessage(message as FromBroker, socket as net.Socket | undefined)
-    )
+    this.#send = handleSender<FromSupervisor>(child)
+    child.on('message', (message, handle) => this.#onMessage(message as FromBroker, handle))
     child.once('error', ({ message }) => {
       process.stderr.write(`${this.#command} cannot be started: ${message}\n`)
       process.exit(1)
@@ -90,15 +91,10 @@ export class BrokerProcess {
     })
   }
 
-  #send(message: FromSupervisor, socket?: ChildSocket): void {
-    // A dead broker loses the message; `#ended` cleans up.
-    this.#child?.send(message, socket, { keepOpen: true }, () => {})
-  }
-
-  #onMessage(message: FromBroker, socket: net.Socket | undefined): void {
+  #onMessage(message: FromBroker, handle: object | undefined): void {
     if (message.type === 'obedient') this.#handlesSignals = true
     else if (message.type === 'ending') this.#isEnding = true
-    else this.#ports.onMessage(message, socket)
+    else this.#ports.onMessage(message, handle)
     if (message.type === 'ready') {
       this.#hasServed = true
       this.#failedStarts = 0
@@ -147,8 +143,6 @@ export class BrokerProcess {
     return this.#failedStarts >= FAILED_STARTS_MAX || SIGNALS.some(name => name === signal)
   }
 }
-
-type ChildSocket = Parameters<ChildProcess['send']>[1]
 
 /** Terminates this process with the same signal, so that its parent sees it. */
 function exitWithSignal(signal: NodeJS.Signals): void {

@@ -11,6 +11,12 @@ import type {
 } from '../../platform/process/supervision.ts'
 import { addressOf } from '../../platform/real/realLookup.ts'
 import {
+  BACKLOG,
+  handleOf,
+  queueConnections,
+  type TcpHandle
+} from '../../platform/sockets/acceptQueue.ts'
+import {
   ConnectionsByAddress,
   limitConnectionsByAddress,
   trustLoadBalancers
@@ -22,14 +28,19 @@ import { KeptConnections } from './keptConnections.ts'
 import { loadProtocol, SupervisorRelay } from './relay.ts'
 import { RelayMemory } from './relayMemory.ts'
 
-const BACKLOG = 4096
 const NOTHING = Buffer.alloc(0)
 
-/** Sends a message to the broker, with a socket that stays open here. */
-export type Send = (message: FromSupervisor, socket?: net.Socket) => void
+/** Sends a message to the broker, with a socket or port that stays open here. */
+export type Send = (message: FromSupervisor, handle?: net.Socket | TcpHandle) => void
 
 interface HeldPort {
-  readonly server: net.Server
+  number: number
+  /** Accepts connections while the broker does not. */
+  server: net.Server | null
+  /** Serves the connections that `server` has queued. */
+  flush: () => void
+  /** Keeps the port open while the broker accepts. Node.js cannot pause a server. */
+  copy: TcpHandle | null
   /** The broker counts the connections that it serves itself. */
   readonly relayed: ConnectionsByAddress
   /** The broker's id for this listener; null while no broker serves it. */
@@ -43,9 +54,8 @@ interface HandOff {
 }
 
 /**
- * The broker's client ports. Each connection is handed to the broker as soon as it is accepted, so
- * no traffic passes through this process. While the broker is down, connections are relayed to
- * fallback brokers.
+ * The broker's client ports. The broker accepts on a copy of each, so no connection passes through
+ * this process. While the broker is down, connections are relayed to fallback brokers.
  */
 export class Ports {
   /** By the requested `host:port`. */
@@ -89,20 +99,24 @@ export class Ports {
 
   /** Numbers of the open ports. */
   get numbers(): number[] {
-    return [...this.#ports.values()].flatMap(({ server }) => portOf(server) ?? [])
+    return [...this.#ports.values()].map(({ number }) => number)
   }
 
   get hasFallbackBrokers(): boolean {
     return this.#fallbacks.members.length > 0
   }
 
-  onMessage(message: FromBroker, socket?: net.Socket): void {
+  onMessage(message: FromBroker, handle?: object): void {
+    const socket = handle as net.Socket | undefined
     switch (message.type) {
       case 'listen':
         this.#listen(message)
         break
       case 'close':
         this.#close(message.id)
+        break
+      case 'accepting':
+        if (handle !== undefined) this.#stopAccepting(message.id, handle as TcpHandle)
         break
       case 'taken':
         this.#handOffs.get(message.connection)?.client.destroy()
@@ -137,6 +151,7 @@ export class Ports {
         trustLoadBalancers(message.addresses)
         break
       case 'ready':
+        if (!this.#isReady) for (const port of this.#ports.values()) this.#share(port)
         this.#isReady = true
         for (const [relay, port] of [...this.#relays])
           relay.handOver(this.#handOff.bind(this, port))
@@ -151,14 +166,17 @@ export class Ports {
     this.#rejection.reset()
     this.#encryption = null
     for (const relay of this.#relays.keys()) relay.cancelHandOver()
-    for (const port of this.#ports.values()) port.listener = null
+    for (const port of this.#ports.values()) {
+      port.listener = null
+      if (port.copy !== null) this.#resumeAccepting(port, port.copy)
+    }
     for (const { client, port, isUnread } of this.#handOffs.values()) {
       if (isUnread) this.#relay(client, port)
       else client.resetAndDestroy()
     }
     this.#handOffs.clear()
     void this.#kept?.takeOver(client => {
-      const port = [...this.#ports.values()].find(each => portOf(each.server) === client.localPort)
+      const port = [...this.#ports.values()].find(each => each.number === client.localPort)
       if (port === undefined) client.destroy()
       else this.#relay(client, port)
     })
@@ -180,26 +198,68 @@ export class Ports {
     if (known !== undefined) {
       known.listener = id
       this.#send({ type: 'listening', id, port })
+      if (this.#isReady) this.#share(known)
       return
     }
-    const server = net.createServer({ noDelay: true, pauseOnConnect: true })
-    const held: HeldPort = { server, relayed: new ConnectionsByAddress(), listener: id }
-    server.on('connection', socket => this.#accepted(held, socket))
+    const relayed = new ConnectionsByAddress()
+    const held: HeldPort = {
+      number: port,
+      server: null,
+      flush() {},
+      copy: null,
+      relayed,
+      listener: id
+    }
+    const server = this.#createServer(held)
     server.once('error', ({ message, code }: NodeJS.ErrnoException) =>
       this.#send({ type: 'refused', id, message, code, port })
     )
     server.listen({ port, host, backlog: BACKLOG }, () => {
       server.removeAllListeners('error').on('error', () => {}) // a failed accept (EMFILE)
-      const number = portOf(server) ?? port
-      this.#ports.set(`${host ?? ''}:${number}`, held)
-      this.#send({ type: 'listening', id, port: number })
+      held.number = (server.address() as net.AddressInfo).port
+      this.#ports.set(`${host ?? ''}:${held.number}`, held)
+      this.#send({ type: 'listening', id, port: held.number })
+      if (this.#isReady) this.#share(held)
+    })
+  }
+
+  #createServer(port: HeldPort): net.Server {
+    port.server = net.createServer({ noDelay: true, pauseOnConnect: true })
+    return port.server.on('connection', socket => this.#accepted(port, socket))
+  }
+
+  /** Lets the broker accept. This process does so too, until the broker returns a copy. */
+  #share({ listener, server }: HeldPort): void {
+    if (listener !== null && server !== null)
+      this.#send({ type: 'accept', id: listener }, handleOf(server)!)
+  }
+
+  #stopAccepting(id: number, copy: TcpHandle): void {
+    const port = [...this.#ports.values()].find(({ listener }) => listener === id)
+    if (port === undefined) {
+      copy.close()
+      return
+    }
+    port.flush()
+    port.server?.close()
+    port.server = null
+    port.copy = copy
+  }
+
+  #resumeAccepting(port: HeldPort, copy: TcpHandle): void {
+    const server = this.#createServer(port).on('error', () => {})
+    server.listen(copy, BACKLOG)
+    port.copy = null
+    void queueConnections(server).then(flush => {
+      port.flush = flush
     })
   }
 
   #close(id: number): void {
-    for (const [name, { server, listener }] of this.#ports) {
+    for (const [name, { server, copy, listener }] of this.#ports) {
       if (listener !== id) continue
-      server.close()
+      server?.close()
+      copy?.close()
       this.#ports.delete(name)
     }
   }
@@ -243,8 +303,4 @@ async function preloadTls(): Promise<void> {
   // The first context parses the root certificates of Node.js.
   const { createSecureContext } = await import('node:tls')
   createSecureContext()
-}
-
-function portOf(server: net.Server): number | null {
-  return (server.address() as net.AddressInfo | null)?.port ?? null
 }

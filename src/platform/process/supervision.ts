@@ -3,9 +3,11 @@
  * broker's clients, so that they outlive the broker (docs/operating/failover.md). The supervisor
  * starts with every broker and imports few modules.
  */
-import type net from 'node:net'
+import net from 'node:net'
 import type { SecureContextOptions } from 'node:tls'
+import { BACKLOG, queueConnections, type TcpHandle } from '../sockets/acceptQueue.ts'
 import type { TlsSettings } from '../tls/tls.ts'
+import { handleSender } from './handleSender.ts'
 import { systemFunction } from './systemFunction.ts'
 
 /** Environment variable with a `StartContext` as JSON. */
@@ -44,6 +46,8 @@ export type Endpoints = {
 export type FromBroker =
   | { type: 'listen'; id: number; port: number; host: string | undefined }
   | { type: 'close'; id: number }
+  /** Sent with a copy of the port, on which the supervisor accepts nothing until the broker ends. */
+  | { type: 'accepting'; id: number }
   /** The broker has its own copy of a connection. */
   | { type: 'taken'; connection: number }
   /** The file with a `ConnectionRecord` for each shared connection. */
@@ -67,6 +71,8 @@ export type FromBroker =
 
 export type FromSupervisor =
   | { type: 'listening'; id: number; port: number }
+  /** Sent with the port, once the broker may accept its connections. */
+  | { type: 'accept'; id: number }
   | { type: 'refused'; id: number; message: string; code: string | undefined; port: number }
   /**
    * Sent with a socket. `received` is the Base64 of the bytes already read from it. With
@@ -84,6 +90,8 @@ export type FromSupervisor =
 
 export type TakeSocket = (socket: net.Socket, received: Buffer, isDecrypted: boolean) => void
 
+const NOTHING = Buffer.alloc(0)
+
 interface Pending {
   resolve(port: number): void
   reject(error: Error): void
@@ -93,14 +101,16 @@ interface Pending {
 export class Supervisor {
   readonly startContext: StartContext
   readonly #listeners = new Map<number, TakeSocket>()
+  readonly #servers = new Map<number, net.Server>()
+  readonly #send = handleSender<FromBroker>(process)
   readonly #pending = new Map<number, Pending>()
   #onSignal: (signal: NodeJS.Signals, count: number) => void = () => {}
   #lastId = 0
 
   constructor(startContext: StartContext) {
     this.startContext = startContext
-    process.on('message', (message: FromSupervisor, socket?: net.Socket) =>
-      this.#onMessage(message, socket)
+    process.on('message', (message: FromSupervisor, handle?: object) =>
+      this.#onMessage(message, handle)
     )
     // The ports closed with the supervisor, and another broker may start on this store immediately.
     process.on('disconnect', killSelf)
@@ -120,7 +130,7 @@ export class Supervisor {
       this.#pending.set(id, { resolve, reject })
       this.send({ type: 'listen', id, port, host })
     }).then(
-      open => ({ port: open, close: () => this.send({ type: 'close', id }) }),
+      open => ({ port: open, close: () => this.#close(id) }),
       error => {
         this.#listeners.delete(id)
         throw error
@@ -128,9 +138,30 @@ export class Supervisor {
     )
   }
 
-  /** Sends a message, and a copy of `socket`. */
-  send(message: FromBroker, socket?: net.Socket): void {
-    if (process.connected) process.send?.(message, socket, { keepOpen: true }, () => {})
+  #accept(id: number, port: TcpHandle | undefined): void {
+    const take = this.#listeners.get(id)
+    if (take === undefined || port === undefined) {
+      port?.close()
+      return
+    }
+    const server = net.createServer({ noDelay: true }, socket => take(socket, NOTHING, false))
+    server.on('error', () => {}) // A failed accept (EMFILE) loses only that connection.
+    server.listen(port, BACKLOG)
+    void queueConnections(server)
+    this.#servers.set(id, server)
+    this.send({ type: 'accepting', id }, port)
+  }
+
+  #close(id: number): void {
+    this.#servers.get(id)?.close()
+    this.#servers.delete(id)
+    this.#listeners.delete(id)
+    this.send({ type: 'close', id })
+  }
+
+  /** Sends a message, and a copy of a socket or port. */
+  send(message: FromBroker, handle?: net.Socket | TcpHandle): void {
+    if (process.connected) this.#send(message, handle)
   }
 
   /** Calls back with each signal that the supervisor receives, and its count so far. */
@@ -139,23 +170,26 @@ export class Supervisor {
     this.send({ type: 'obedient' })
   }
 
-  #onMessage(message: FromSupervisor, socket: net.Socket | undefined): void {
+  #onMessage(message: FromSupervisor, handle: object | undefined): void {
     switch (message.type) {
+      case 'accept':
+        this.#accept(message.id, handle as TcpHandle | undefined)
+        break
       case 'signal':
         this.#onSignal(message.signal, message.count)
         break
-      case 'connection':
+      case 'connection': {
+        const socket = handle as net.Socket | undefined
         this.send({ type: 'taken', connection: message.connection })
         // Undefined if its client has reset it meanwhile.
         if (socket === undefined) break
         for (const [name, value] of Object.entries(message.decrypted ?? {}))
           Object.defineProperty(socket, name, { value })
-        this.#listeners.get(message.listener)?.(
-          socket,
-          Buffer.from(message.received, 'base64'),
-          message.decrypted !== undefined
-        )
+        const take = this.#listeners.get(message.listener)
+        if (take === undefined) socket.destroy()
+        else take(socket, Buffer.from(message.received, 'base64'), message.decrypted !== undefined)
         break
+      }
       case 'listening':
         this.#settled(message.id)?.resolve(message.port)
         break

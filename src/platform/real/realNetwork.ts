@@ -74,7 +74,7 @@ async function listenOnce(
   return listener
 }
 
-/** Lets the supervisor listen, which passes each connection on. */
+/** Lets the supervisor listen, which shares the port with this process. */
 async function listenViaSupervisor(
   supervisor: Supervisor,
   { port, host }: ListenOptions,

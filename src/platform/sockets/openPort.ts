@@ -1,6 +1,7 @@
 import type net from 'node:net'
 import type { Listener } from '../network.ts'
 import type { Encryption } from '../tls/encryption.ts'
+import { BACKLOG, queueConnections } from './acceptQueue.ts'
 import { ConnectionsByAddress } from './connectionsByAddress.ts'
 
 /** Delay before the first check of the TLS files, ms: a starting server has more urgent work. */
@@ -29,10 +30,11 @@ export function openPort(
   server.prependListener('connection', (socket: net.Socket) => connections.admit(socket))
   return new Promise((resolve, reject) => {
     server.once('error', reject)
-    server.listen({ port, host, backlog: 4096 }, () => {
+    server.listen({ port, host, backlog: BACKLOG }, () => {
       server.off('error', reject)
       server.on('error', () => {}) // A failed accept (EMFILE) loses only that connection.
       if (encryption !== null) server.once('close', watchTlsFiles(encryption))
+      void queueConnections(server)
       resolve({
         port: (server.address() as net.AddressInfo).port,
         close: () => new Promise(closed => server.close(() => closed()))

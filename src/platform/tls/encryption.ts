@@ -1,7 +1,9 @@
 import type { Socket } from 'node:net'
 import type { SecureContext, SecureContextOptions, Server, TLSSocket } from 'node:tls'
 import { type Logger, silentLogger } from '../logger.ts'
+import { handleOf, NewestFirst } from '../sockets/acceptQueue.ts'
 import { inheritClient } from '../sockets/proxyProtocol.ts'
+import { hasPeerLeft } from '../sockets/tcpInfo.ts'
 import type { TlsSettings } from './tls.ts'
 import { FileIdentity, SelfSignedIdentity, type TlsIdentity } from './tlsIdentity.ts'
 import { VerifiedPeers } from './verifiedPeers.ts'
@@ -16,6 +18,17 @@ interface Handshake {
   resolve(secure: TLSSocket): void
   reject(error: Error): void
 }
+
+/** Handshakes of all ports that have not begun: each takes milliseconds of this thread. */
+const waitingHandshakes = new NewestFirst<{ plain: Socket; next(): void }>(
+  ({ next }) => next(),
+  ({ plain, next }) => {
+    const handle = handleOf(plain)
+    if (handle !== null && hasPeerLeft(handle.fd)) plain.destroy()
+    if (plain.destroyed) next()
+    return plain.destroyed
+  }
+)
 
 /** Returns the connection below TLS, for which Node.js has no public property. */
 export function plainSocketOf(secure: Socket): Socket {
@@ -81,6 +94,7 @@ export class Encryption {
    */
   async accept(plain: Socket, received: () => Buffer): Promise<TLSSocket> {
     const { server, identity } = await this.#currentServer()
+    await new Promise<void>(next => waitingHandshakes.add({ plain, next }))
     if (plain.destroyed) throw new Error('closed during the TLS handshake')
     plain.unshift(received())
     const secure = await new Promise<TLSSocket>((resolve, reject) => {
