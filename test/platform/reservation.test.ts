@@ -41,6 +41,22 @@ t.test('one connection or account cannot take the share', async t => {
   t.equal(fill(() => open(share, 'b'), 10).length, 25)
 })
 
+t.test('the slow connections of an account leave memory for its others', async t => {
+  const share = new MemoryShare(1_000_000)
+  const pool = { headroom: 0, connectionBytesMax: Number.POSITIVE_INFINITY }
+  const connections = Array.from({ length: 24 }, () => ({}))
+  const take = (connection: object): boolean => {
+    const memory = open(share, 'a', connection)
+    return memory.tryResize(Math.max(100, memory.fairBytes(pool)), pool)
+  }
+  while (connections.filter(take).length > 0);
+  t.ok(take({}))
+  const waiting = open(share, 'a', connections[0])
+  t.notOk(waiting.tryResize(500_000, pool))
+  void waiting.wait()
+  t.notOk(share.allocator.isContended(pool, connections[1]!), 'it holds memory, and evicts nobody')
+})
+
 t.test('sizes above the limit are granted one at a time, by connection in turn', async t => {
   const share = new MemoryShare(10)
   const [first] = fill(() => open(share), 20)

@@ -14,6 +14,7 @@ import { BoundedPop, type PopLimits } from '../../src/proxy/receive/boundedPop.t
 import { BrokerRelay } from '../../src/proxy/remoting/relay.ts'
 import { ProxyTransactions } from '../../src/proxy/send/transactions.ts'
 import { ClientType, Code, MessageType } from '../../src/proxy/wire/index.ts'
+import { SocketConnection } from '../../src/remoting/connection.ts'
 import { TestClient } from '../broker/helpers.ts'
 import { startCluster, until } from '../client/cluster.ts'
 import { platform } from '../helpers/platform.ts'
@@ -89,6 +90,7 @@ t.test('a proxy within its memory budget', async t => {
   await nextWait(output)
   release()
   t.strictSame(await receiving, [LARGE, LARGE, LARGE], 'compressed bodies count as unpacked')
+  const { toBroker } = BrokerRelay.prototype
   const uncommitted: (() => void)[] = []
   const code = RequestCode.SEND_MESSAGE
   t.capture(
@@ -132,6 +134,15 @@ t.test('a proxy within its memory budget', async t => {
   t.strictSame([await pull(LARGE), await pull(100)], [0, 100], 'a full output defers large pulls')
   release()
   t.equal(await pull(LARGE), LARGE)
+
+  t.capture(BrokerRelay.prototype, 'toBroker', toBroker)
+  const mutes = t.capture(SocketConnection.prototype, 'mute', SocketConnection.prototype.mute)
+  await other.pull('T', 0, 0, { max: 1 })
+  t.equal(mutes.calls.length, 0)
+  release = output.track(() => output.limitBytes)
+  await other.pull('T', 0, 0, { max: 1 })
+  t.equal(mutes.calls.length, 1, 'responses stay at the broker sooner while the output fills up')
+  release()
 })
 
 t.test('transaction checks wait for memory', async t => {

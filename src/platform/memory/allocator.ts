@@ -6,6 +6,9 @@ type Share = FairSemaphore & { readonly trackedBytes: number }
 /** Maximum number of requests of one connection that wait in a pool, if they have a timeout. */
 const WAITING_MAX = 4_096
 
+/** An operation that can do with less takes at most this fraction of its owner's room. */
+export const FAIR_FRACTION = 1 / 16
+
 /** Work that holds its memory for the same reason. A stalled pool does not block the others. */
 export interface MemoryPool {
   /** Fraction of the share that it leaves free for other pools, from 0 to 1. */
@@ -38,9 +41,10 @@ class PoolState {
 }
 
 /**
- * Allocates the bytes of a share. An owner may hold as much as then remains free, so stalled
- * large allocations leave space for smaller ones. Those could starve the large ones, so each pool
- * also grants one allocation at a time beyond the limit: its overdraft.
+ * Allocates the bytes of a share. An account may hold as much as then remains free, and a connection
+ * as much as then remains for its account, so stalled large allocations leave space for smaller
+ * ones. Those could starve the large ones, so each pool also grants one allocation at a time beyond
+ * the limit: its overdraft.
  */
 export class MemoryAllocator {
   readonly #share: Share
@@ -85,12 +89,16 @@ export class MemoryAllocator {
     return (this.#stateOf(pool).waiting.get(owner.connection)?.size ?? 0) >= WAITING_MAX
   }
 
-  /** Returns whether another connection waits in the pool, and not just for its own limit. */
+  /** Returns whether another connection waits in the pool, although it holds nothing of it. */
   isContended(pool: MemoryPool, connection: object): boolean {
     const { waiting, held } = this.#stateOf(pool)
-    for (const other of waiting.keys())
-      if (other !== connection && (held.get(other) ?? 0) < pool.connectionBytesMax) return true
+    for (const other of waiting.keys()) if (other !== connection && !held.has(other)) return true
     return false
+  }
+
+  /** Returns a size that leaves room for the next owners, however many take as much. */
+  fairBytes(pool: MemoryPool, owner: MemoryOwner): number {
+    return Math.floor(this.#roomOf(owner, pool, pool) * FAIR_FRACTION)
   }
 
   /** Calls back when the bytes are allocated. `onGranted` must not call the allocator. */
@@ -125,11 +133,18 @@ export class MemoryAllocator {
     }
   }
 
-  #fits({ pool, owner }: Allocation, bytes: number, { headroom }: MemoryPool): boolean {
+  #fits({ pool, owner }: Allocation, bytes: number, limiting: MemoryPool): boolean {
+    return 2 * bytes <= this.#roomOf(owner, pool, limiting)
+  }
+
+  /** Returns the free bytes of a pool, less those that the account and the connection hold. */
+  #roomOf({ account, connection }: MemoryOwner, pool: MemoryPool, limiting: MemoryPool): number {
     const { available, permits } = this.#share
-    const heldBytes = this.#stateOf(pool).held.get(owner.account || owner.connection) ?? 0
+    const { held } = this.#stateOf(pool)
+    const own = held.get(connection) ?? 0
+    const ofAccount = held.get(account) ?? 0
     const freeBytes = pool.countsTracked ? available - this.#share.trackedBytes : available
-    return heldBytes + bytes <= freeBytes - bytes - permits * headroom
+    return freeBytes - permits * limiting.headroom - ofAccount - own
   }
 
   #count(allocation: Allocation, bytes: number): void {

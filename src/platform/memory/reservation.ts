@@ -43,6 +43,17 @@ export class MemoryReservation {
     return this.#denied
   }
 
+  /** Returns whether an operation that can do with less should take less than `bytes` in total. */
+  exceedsFairSize(bytes: number, pool: MemoryPool): boolean {
+    return bytes > this.#exemptBytes && bytes > this.fairBytes(pool)
+  }
+
+  /** Returns the size to which such an operation shrinks, so that it rarely makes others wait. */
+  fairBytes(pool: MemoryPool): number {
+    const fair = this.#allocator.fairBytes(pool, this.#owner)
+    return Math.max(this.#exemptBytes, this.grantedBytes, fair)
+  }
+
   /** Returns whether the operation may use so many bytes in total. */
   tryResize(bytes: number, pool: MemoryPool): boolean {
     if (bytes > this.bytesMax || (bytes > this.#exemptBytes && !this.#tryAcquire(bytes, pool))) {

@@ -29,7 +29,8 @@ export class BoundedPop {
     this.#clock = clock
     this.#memory = memory
     this.#gone = gone
-    this.#bytes = lastBytes > POLL_BYTES_MAX / 2 ? Math.min(4 * lastBytes, BATCH_BYTES_MAX) : 0
+    const bytes = Math.min(4 * lastBytes, BATCH_BYTES_MAX, memory.fairBytes(CallPool.response))
+    this.#bytes = bytes > 2 * POLL_BYTES_MAX ? bytes : 0
   }
 
   /**

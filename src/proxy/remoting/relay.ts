@@ -1,4 +1,4 @@
-import { reasonOf } from '../../platform/index.ts'
+import { FAIR_FRACTION, type MemoryUsage, reasonOf } from '../../platform/index.ts'
 import {
   type Credentials,
   declarations,
@@ -54,8 +54,10 @@ export class BrokerRelay {
   /** Fields of `Enforcement` to add to each request; null for none. */
   readonly #enforcementFields: Readonly<Record<string, string>> | null
   readonly #credentials: Credentials | undefined
+  readonly #output: MemoryUsage
 
-  constructor(client: Connection, brokers: Brokers, settings: ProxySettings) {
+  constructor(client: Connection, brokers: Brokers, settings: ProxySettings, output: MemoryUsage) {
+    this.#output = output
     const enforcementFields = enforcementFieldsOf(settings)
     this.#credentials = settings.innerClientAuthenticationCredentials
     this.#enforcementFields = Object.keys(enforcementFields).length === 0 ? null : enforcementFields
@@ -134,8 +136,11 @@ export class BrokerRelay {
     }
     const reply = await connection.invoke({ ...request }, timeoutMs)
     const client = this.#client
-    if (client.bufferedBytes + (reply.body?.length ?? 0) > UNREAD_BYTES_MAX)
-      connection.mute(RESPONSE_TIMEOUT_MS, () => client.bufferedBytes <= UNREAD_BYTES_MAX)
+    // Many slow clients would otherwise overfill the share, and lose their connections.
+    const freeBytes = Math.max(0, this.#output.limitBytes - this.#output.usedBytes)
+    const unreadMax = Math.min(UNREAD_BYTES_MAX, freeBytes * FAIR_FRACTION)
+    if (client.bufferedBytes + (reply.body?.length ?? 0) > unreadMax)
+      connection.mute(RESPONSE_TIMEOUT_MS, () => client.bufferedBytes <= unreadMax)
     return reply
   }
 

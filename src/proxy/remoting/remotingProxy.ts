@@ -79,7 +79,7 @@ export class RemotingProxy {
     const { clock, network } = platform
     this.#backend = backend
     this.#settings = settings
-    const { deliveries, input } = platform.memory.shares
+    const { deliveries, input, output } = platform.memory.shares
     this.#client = new RemotingClient({ clock, network, logger, inputShare: deliveries })
     const limits = serverLimitsOn(platform)
     this.#server = new RemotingServer({
@@ -100,7 +100,7 @@ export class RemotingProxy {
     this.#sendBacks = new KeptSendBacks(platform, logger)
     this.#accessIp = new TtlCache(clock, ADDRESS_TTL_MS, name => network.addressOf(name))
     this.#server.onConnection(connection => {
-      connection.attachment = new BrokerRelay(connection, brokers, settings)
+      connection.attachment = new BrokerRelay(connection, brokers, settings, output)
     })
     this.#server.handleDefault((request, connection) =>
       proxyRules.has(request.code)

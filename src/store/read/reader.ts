@@ -4,6 +4,7 @@
  * memory, otherwise a promise.
  */
 
+import type { MemoryPool } from '../../platform/index.ts'
 import { getQueueOffset, getStoreTimestamp } from '../../protocol/index.ts'
 import type { LogRanges } from '../pages/pageReader.ts'
 import type { Arrival } from '../queues/arrival.ts'
@@ -450,9 +451,10 @@ export class Reader {
     }
     const loaded = selection.loaded && selection.loadedChunk()
     if (loaded !== null)
-      return selection.tryReserve(DeliveryPool.disk)
-        ? this.#found(queue, selection, [loaded])
-        : noMemory(queue, selection)
+      return (
+        this.#reserve(request, queue, selection, DeliveryPool.disk) ??
+        this.#found(queue, selection, [loaded])
+      )
     const log = this.#host.log()
     const chunks: Buffer[] = []
     for (let i = 0; i < selection.positions.length; i++) {
@@ -460,14 +462,29 @@ export class Reader {
       if (chunk === null) {
         if (request.holdsChunks) this.release(chunks)
         const pool = poolAt(this.#host.whole, selection.positions[i]!)
-        if (!selection.tryReserve(pool)) return noMemory(queue, selection)
-        return this.#readCold(request, queue, selection)
+        return (
+          this.#reserve(request, queue, selection, pool) ??
+          this.#readCold(request, queue, selection)
+        )
       }
       chunks.push(chunk)
     }
-    if (selection.tryReserve(DeliveryPool.cache)) return this.#found(queue, selection, chunks)
+    const instead = this.#reserve(request, queue, selection, DeliveryPool.cache)
+    if (instead === null) return this.#found(queue, selection, chunks)
     if (request.holdsChunks) this.release(chunks)
-    return noMemory(queue, selection)
+    return instead
+  }
+
+  /** Returns null if the selection has its memory; otherwise fewer messages, or NO_MEMORY. */
+  #reserve(
+    request: PullRequest,
+    queue: ReadableQueue,
+    selection: Selection,
+    pool: MemoryPool
+  ): PullResult | Promise<PullResult> | null {
+    const maxBytes = selection.smallerBytes(pool)
+    if (maxBytes !== null) return this.#pull({ ...request, maxBytes })
+    return selection.tryReserve(pool) ? null : noMemory(queue, selection)
   }
 
   async #readCold(

@@ -51,6 +51,14 @@ export class Selection {
     return this.#memory?.tryResize(bytes, pool) ?? true
   }
 
+  /** Returns the size of a smaller selection if memory is scarce; null if this one is fair. */
+  smallerBytes(pool: MemoryPool): number | null {
+    const memory = this.#memory
+    if (this.messages < 2 || !memory?.exceedsFairSize(this.#earlierBytes + this.bytes, pool))
+      return null
+    return memory.fairBytes(pool) - this.#earlierBytes
+  }
+
   /** Returns the selected messages, joined, if the filter has read them all; otherwise null. */
   loadedChunk(): Buffer | null {
     const messages: Buffer[] = []

@@ -33,7 +33,9 @@ export class PopMemory extends MemoryReservation {
   /** Returns whether the response may have one more message, which has been read. */
   tryAdd({ length }: Buffer): boolean {
     this.prepareRead(this.bytes)
-    return this.tryResize(this.bytes + length, DeliveryPool.cache)
+    const bytes = this.bytes + length
+    if (this.bytes > 0 && this.exceedsFairSize(bytes, DeliveryPool.cache)) return false
+    return this.tryResize(bytes, DeliveryPool.cache)
   }
 
   /** Takes over the chunks of a pull with `holdsChunks`. */

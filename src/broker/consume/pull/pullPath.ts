@@ -1,4 +1,4 @@
-import { MemoryReservation, reasonOf } from '../../../platform/index.ts'
+import { FAIR_FRACTION, MemoryReservation, reasonOf } from '../../../platform/index.ts'
 import {
   COPYING_GROUP,
   CommandFlag,
@@ -101,7 +101,7 @@ interface HeadFields {
 
 const tooManyHeld = response(
   ResponseCode.SYSTEM_BUSY,
-  'too many pulls wait for messages, see pullThreadPoolQueueCapacity'
+  'too many pulls wait for messages: raise the memory, or else pullThreadPoolQueueCapacity'
 )
 
 /**
@@ -275,8 +275,7 @@ export class PullPath {
       })
       return
     }
-    const { deliveries } = this.#broker.platform.memory.shares
-    const memory = pull.memory ?? new MemoryReservation(deliveries, pull, UNRESERVED_BYTES_MAX)
+    const memory = pull.memory ?? this.#newMemory(pull)
     pull.memory = null
     const shared = this.skipped.filterOf(pull)
     const result = this.#broker.store.reader.pull({
@@ -314,6 +313,16 @@ export class PullPath {
         this.#failed(pull, error)
       }
     )
+  }
+
+  /** Lets the small responses of slow readers wait too, before they overfill the share `output`. */
+  #newMemory(pull: Pull): MemoryReservation {
+    const { deliveries, output } = this.#broker.platform.memory.shares
+    const { bufferedBytes } = pull.connection
+    const isExempt =
+      bufferedBytes < UNRESERVED_BYTES_MAX ||
+      bufferedBytes < (output.limitBytes - output.usedBytes) * FAIR_FRACTION
+    return new MemoryReservation(deliveries, pull, isExempt ? UNRESERVED_BYTES_MAX : 0)
   }
 
   #onRead(pull: Pull, result: PullResult, memory: MemoryReservation, first: boolean): void {
