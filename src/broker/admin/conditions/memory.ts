@@ -1,13 +1,17 @@
 import { type MemoryBudget, type MemoryUsage, processMemoryUsage } from '../../../platform/index.ts'
 import type { CoreContext } from '../../core/context.ts'
-import type { FairLimit } from '../../core/limits/index.ts'
+import { type FairLimit, NEARLY_FULL_FRACTION } from '../../core/limits/index.ts'
 
 const MIB = 1024 * 1024
 /**
- * Fractions from which memory is nearly full. The leader rejects a table's only owner from 70 % of
- * `state`. The other shares evict or apply backpressure, so they are full in normal operation.
+ * Fractions from which memory is nearly full. The other shares evict or apply backpressure, so they
+ * are full in normal operation.
  */
-const NEARLY_FULL: Readonly<Record<string, number>> = { state: 0.6, connections: 0.8, process: 0.9 }
+const NEARLY_FULL: Readonly<Record<string, number>> = {
+  state: NEARLY_FULL_FRACTION,
+  connections: 0.8,
+  process: 0.9
+}
 
 type Usages = readonly (readonly [name: string, usage: MemoryUsage])[]
 

@@ -148,6 +148,11 @@ export class FairLimit implements Claimant {
     return this.bytes > NEAR_FRACTION * this.#memory.freeBytes(this)
   }
 
+  /** Whether its unused entries should be removed, although none is rejected yet. */
+  get isCrowded(): boolean {
+    return this.#memory?.isCrowded(this) === true
+  }
+
   /** Whether only a lack of memory caused the last rejection. */
   get lacksMemory(): boolean {
     return this.#lacksMemory

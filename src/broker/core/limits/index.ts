@@ -1,2 +1,2 @@
 export { type FairLimit, FairLimits, hostOf, type OwnersView } from './fairLimit.ts'
-export { OWNER_FACTOR, STATE_FULL, StateMemory } from './stateMemory.ts'
+export { NEARLY_FULL_FRACTION, OWNER_FACTOR, STATE_FULL, StateMemory } from './stateMemory.ts'

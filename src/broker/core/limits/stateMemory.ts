@@ -19,6 +19,11 @@ const FIRST_BYTES = 4_096
 /** An owner without an account, and a table, may hold these multiples of what remains free. */
 export const OWNER_FACTOR = 7
 const TABLE_FACTOR = 15
+/** Fraction from which operators are warned. A table's only owner is rejected from 70 %. */
+export const NEARLY_FULL_FRACTION = 0.6
+/** A table removes unused entries if all take the first fraction, and it takes the second. */
+const CROWDED_FRACTION = 0.5
+const LARGE_TABLE_FRACTION = 0.05
 /** While most is free, this many small requests pass between two measurements. */
 const UNMEASURED_MAX = 64
 const MEMBERS_CHECK_MS = 1_000
@@ -77,6 +82,17 @@ export class StateMemory {
     const end = capacity * (isForConsumers ? CONSUMERS_FRACTION : GROWTH_FRACTION)
     const free = (TABLE_FACTOR * (end - this.#usedBytes) - bytes) / (TABLE_FACTOR + 1)
     return Math.max(0, free, capacity * GUARANTEED_FRACTION - bytes)
+  }
+
+  /** Returns whether a table takes memory that others, or its own accounts, will soon need. */
+  isCrowded(table: Claimant): boolean {
+    const capacity = this.capacityBytes
+    if (table.bytes < capacity * LARGE_TABLE_FRACTION) return false
+    const otherBytes = this.#usedBytes - table.bytes
+    // What it gave up then would go to the others, and its entries could not return.
+    if (otherBytes > capacity * NEARLY_FULL_FRACTION) return false
+    // An account may hold half of what the others leave.
+    return otherBytes + table.bytes * (table.hasAccounts ? 2 : 1) > capacity * CROWDED_FRACTION
   }
 
   /** Returns whether so much is free that any owner may add `moreBytes`. Cheap for each message. */

@@ -260,6 +260,7 @@ export class Quotas {
       if (owners.counts.of(usage.name) >= max) owners.dropDeleted()
       if (owners.counts.of(usage.name) >= max) return usage.reject(kind)
     }
+    if (!exists && !this.#shares[kind].isAmple) owners.dropDeleted()
     if (!exists && !Number.isFinite(max) && !this.#shares[kind].admits(usage.name)) {
       if (kind === 'groups') groups.evictUnused()
       const setting = kind === 'groups' ? 'maxGroups' : 'maxTopics'

@@ -8,6 +8,8 @@ import { GroupActivity } from './groupActivity.ts'
 type Needs = Pick<MetadataContext, 'store' | 'platform' | 'logger' | 'consumers' | 'groups'>
 
 const PERIOD_MS = 300_000
+/** Interval at which unused groups make room for other tables, ms. */
+const EVICTION_MS = 5_000
 
 /** Tracks which groups are active, and removes the state that departed ones leave behind. */
 export function groupCleanup(broker: Needs): Feature {
@@ -18,6 +20,7 @@ export function groupCleanup(broker: Needs): Feature {
       term.hold(new GroupActivity(broker, term))
       void broker.groups.memory.writeMarks(term)
       term.periodic(PERIOD_MS, () => cleanUp(term, broker).catch(failed))
+      term.periodic(EVICTION_MS, () => broker.groups.evictWhileCrowded().catch(failed))
     }
   }
 }

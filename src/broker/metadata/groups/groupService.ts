@@ -27,6 +27,8 @@ type Needs = Pick<CoreContext, 'platform' | 'store' | 'term' | 'config' | 'logge
 
 /** Pause after a search that found no unused group, ms. */
 const RESCAN_MS = 5_000
+/** Fraction of `maxGroups` from which groups are evicted with access control. An account has half. */
+const ACCOUNT_FRACTION = 0.45
 /** Maximum number of groups that are created concurrently. */
 const CREATING_MAX = 10_000
 
@@ -75,7 +77,8 @@ export class GroupService {
     this.#broker = broker
     this.#store = broker.store
     this.#audited = o.audited
-    this.#unused = new UnusedGroups(broker.store, o.hasClients)
+    const isNeeded = (group: string): boolean => o.hasClients(group) || !this.mayBeCreated(group)
+    this.#unused = new UnusedGroups(broker.store, isNeeded)
   }
 
   /** See `GroupActivity.record`. Does nothing on a follower. */
@@ -163,6 +166,7 @@ export class GroupService {
     const { maxGroups } = this.#broker.config.values
     const bytes = bytesOfGroup(newGroup(group))
     const isAtMax = (): boolean => this.#store.tables.groups.size + this.#reserved >= maxGroups
+    while (this.#evictedBytes <= 0 && this.#isEvictionDue) await this.#evict()
     while (isAtMax() || !this.#hasMemory(group, bytes)) {
       // The few built-in groups are exempt from the limit.
       if (BUILT_IN_GROUPS.includes(group)) break
@@ -175,8 +179,7 @@ export class GroupService {
             ? `subscription group [${group}] was not created: maxGroups is ${maxGroups}, and all groups are in use or have offsets that may be needed: raise it`
             : `subscription group [${group}] was not created: ${STATE_FULL}`
         )
-      this.#clearing ??= this.#clear()
-      await this.#clearing
+      await this.#evict()
     }
     this.#reserved += 1
     if (this.#evictedBytes > 0) this.#evictedBytes -= bytes
@@ -197,13 +200,28 @@ export class GroupService {
     return replaces || limit.admits(group, bytes)
   }
 
+  /** Removes unused groups before they are in anyone's way. Leader only: rejects like a write. */
+  async evictWhileCrowded(): Promise<void> {
+    while (this.#isEvictionDue) await this.#evict()
+  }
+
+  get #isEvictionDue(): boolean {
+    const { platform, config } = this.#broker
+    if (platform.clock.monotonicMs() < this.#nextCleanupMs) return false
+    const isNearShare = this.#store.tables.groups.size > config.values.maxGroups * ACCOUNT_FRACTION
+    return this.#limit.isCrowded || (isNearShare && this.#limit.hasAccounts)
+  }
+
+  #evict(): Promise<void> {
+    this.#clearing ??= this.#clear()
+    return this.#clearing
+  }
+
   /** Starts to remove unused groups, unless a search has just found none. */
   evictUnused(): void {
-    if (this.#clearing !== null || this.#broker.platform.clock.monotonicMs() < this.#nextCleanupMs)
-      return
-    this.#clearing = this.#clear()
     // The next group that does not fit starts it again.
-    this.#clearing.catch(() => {})
+    if (this.#broker.platform.clock.monotonicMs() >= this.#nextCleanupMs)
+      this.#evict().catch(() => {})
   }
 
   async #clear(): Promise<void> {

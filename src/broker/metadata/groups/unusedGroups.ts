@@ -41,14 +41,14 @@ export function isDefault(group: string, settings: GroupSettings | undefined): b
  */
 export class UnusedGroups {
   readonly #store: Store
-  readonly #hasClients: (group: string) => boolean
+  readonly #isNeeded: (group: string) => boolean
 
   /**
-   * `hasClients` returns whether a member is connected, or a request of the group is being handled.
+   * `isNeeded` returns whether the group has a member or a request, or would not be created again.
    */
-  constructor(store: Store, hasClients: (group: string) => boolean) {
+  constructor(store: Store, isNeeded: (group: string) => boolean) {
     this.#store = store
-    this.#hasClients = hasClients
+    this.#isNeeded = isNeeded
   }
 
   /**
@@ -120,7 +120,7 @@ export class UnusedGroups {
     return (
       settings !== undefined &&
       !isSystemGroup(group) &&
-      !this.#hasClients(group) &&
+      !this.#isNeeded(group) &&
       tables.pops.usage.of(group) === 0 &&
       !tables.hasLocks(group, this.#store.raft.timeMs()) &&
       isDefault(group, settings)
