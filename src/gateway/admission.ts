@@ -1,4 +1,9 @@
-import { AnonymousConnections, type Clock, type MemoryShare } from '../platform/index.ts'
+import {
+  AnonymousConnections,
+  type Clock,
+  CONNECTIONS_FACTOR,
+  type MemoryShare
+} from '../platform/index.ts'
 import type { QuotaLimits } from '../protocol/index.ts'
 import { type ClientConnection, ClientQuota } from './clientQuota.ts'
 
@@ -65,7 +70,7 @@ export class Admission {
       const { connections: max } = this.#limitsOf(account)
       if (max !== undefined && count >= max)
         return `the account ${account} has reached its quota connections=${max}`
-      if (max === undefined && count >= this.#max - this.#identified.size)
+      if (max === undefined && count > CONNECTIONS_FACTOR * (this.#max - this.#identified.size - 1))
         return `the account ${account} has used up its share of the connections`
     }
     const quota = account === '' ? null : this.#getOrCreateQuota(account)

@@ -22,6 +22,9 @@ const OWN_FILES = 512
 /** Fraction of all descriptors reserved for consume queues. */
 export const QUEUE_FILES_SHARE = 1 / 4
 
+/** An account may have this multiple of the connections that remain free: alone, 7/8 of all. */
+export const CONNECTIONS_FACTOR = 7
+
 /**
  * Returns the maximum number of client connections. The other descriptors are reserved: without
  * one, the server could not even create the next log segment. `queueFilesShare` is 0 for a server

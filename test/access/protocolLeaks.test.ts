@@ -153,7 +153,7 @@ t.test("one user's gRPC clients leave capacity for other users", async t => {
       clients.handleTelemetry(stream as never, { user, clientId } as never)
     })
   const outcomes = []
-  for (const [at, user] of ['idle', 'idle', 'idle', 'bob'].entries())
+  for (const [at, user] of ['idle', 'idle', 'idle', 'idle', 'bob'].entries())
     outcomes.push(await isAdmitted(user, String(at)))
-  t.strictSame(outcomes, [true, true, false, true])
+  t.strictSame(outcomes, [true, true, true, false, true])
 })

@@ -27,9 +27,14 @@ t.test('a full gateway closes connections of strangers, and no account takes all
   const waiting = open('slow')
   for (let i = 0; i < 5; i++) open('stranger')
   const rejections = [1, 2, 3, 4].map(() => admission.identify(open('shop'), 'shop'))
-  t.same(rejections.map(Boolean), [false, false, false, true])
+  t.same(rejections, Array(4).fill(null))
   t.same(closed, Array(4).fill('stranger'))
-  t.equal(admission.identify(waiting, 'bank'), null)
+  t.equal(admission.identify(waiting, 'shop'), null)
+  const last = open('shop')
+  t.match(admission.identify(last, 'shop'), /its share of the connections/)
+  t.equal(admission.identify(last, 'bank'), null)
+  admission.closed(waiting)
+  t.equal(admission.identify(open('bank'), 'other'), null, 'a closed connection makes room')
 })
 
 t.test('quotas apply to the clients of gateways and proxies', thorough(), async t => {

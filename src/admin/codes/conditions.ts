@@ -270,6 +270,12 @@ export const conditionsCodes: LogCodes = {
     remedy:
       'Give each member, or the named gateway or proxy, more memory, or remove the topics, groups or connections that are not needed.'
   },
+  LMQ4047: {
+    level: 'warn',
+    summary: 'Connections are near their limit (`manyConnections`).',
+    remedy:
+      'Close leaked connections. Otherwise give the broker more memory and open files, or add a broker group.'
+  },
   LMQ4049: {
     level: 'warn',
     summary: 'A shared limit rejects or holds requests (`limitReached`).',

@@ -1,6 +1,6 @@
 import type { Backend, ResolvedOptions } from '../../client/parts.ts'
 import type { GrantedPermissions } from '../../gateway/index.ts'
-import type { Timer } from '../../platform/index.ts'
+import { CONNECTIONS_FACTOR, type Timer } from '../../platform/index.ts'
 import { checkProfile, type ProxyAccess, userOf } from '../access.ts'
 import type { Call } from '../call.ts'
 import type { TelemetryStream } from '../handlers.ts'
@@ -226,14 +226,14 @@ export class Clients {
     return client
   }
 
-  /** Throws a CallRejection if the user already has as many clients as there are free slots. */
+  /** Throws a CallRejection if no slot is free, or the user has its share of them. */
   #checkCapacity(user: string): void {
     const free = this.#clientsMax - this.#clients.size
     let own = 0
     // Without access control all clients have the same user.
     if (user !== '' && this.#clients.size >= free)
       for (const client of this.#clients.values()) if (client.user === user) own += 1
-    if (own < free) return
+    if (own <= CONNECTIONS_FACTOR * (free - 1)) return
     const limit = `the limit of ${this.#clientsMax} clients`
     const reason = own === 0 ? `${limit} is reached` : `${user} has used up its quota of ${limit}`
     throw new CallRejection(Code.TOO_MANY_REQUESTS, reason)

@@ -17,7 +17,7 @@ import {
 import { clientConditions } from './clientsAtRisk.ts'
 import { clusterConditions } from './cluster.ts'
 import { limitReached } from './limits.ts'
-import { memoryWarning } from './memory.ts'
+import { memoryConditions } from './memory.ts'
 import {
   failingPreferredLeader,
   recurringStalls,
@@ -439,13 +439,7 @@ export const conditions: readonly Condition[] = [
     says: 'The leader is saturated',
     find: saturatedLeader
   },
-  {
-    code: 'LMQ4044',
-    name: 'memoryFillsUp',
-    severity: 'warning',
-    says: 'Memory is nearly full',
-    find: memoryWarning
-  },
+  ...memoryConditions,
   limitReached,
   ...clientConditions,
   ...storageConditions,

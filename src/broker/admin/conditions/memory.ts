@@ -15,6 +15,23 @@ const NEARLY_FULL: Readonly<Record<string, number>> = {
 
 type Usages = readonly (readonly [name: string, usage: MemoryUsage])[]
 
+export const memoryConditions = [
+  {
+    code: 'LMQ4044',
+    name: 'memoryFillsUp',
+    severity: 'warning',
+    says: 'Memory is nearly full',
+    find: memoryWarning
+  },
+  {
+    code: 'LMQ4047',
+    name: 'manyConnections',
+    severity: 'warning',
+    says: 'Connections are near their limit',
+    find: connectionsWarning
+  }
+] as const
+
 /** Returns the usage of each share, and as `process` that of the whole process if it is known. */
 export function memoryUsages({ shares }: MemoryBudget, whole = processMemoryUsage()): Usages {
   return Object.entries<MemoryUsage>({ ...shares, ...(whole === null ? {} : { process: whole }) })
@@ -37,8 +54,15 @@ export function nearlyFullMemory(usages: Usages, limits: readonly FairLimit[] = 
   return texts.join(', ') || null
 }
 
+/** Describes this broker's connections if they are near their limit; null if they are not. */
+function connectionsWarning({ server }: CoreContext): string | null {
+  const { size } = server.connections
+  const max = server.limits.connectionsMax
+  return size > max * NEARLY_FULL['connections']! ? `${size} of ${max} are open` : null
+}
+
 /** Describes the nearly full memory of this broker, and of the servers that report to it. */
-export function memoryWarning({ platform, limits, memoryReports }: CoreContext): string | null {
+function memoryWarning({ platform, limits, memoryReports }: CoreContext): string | null {
   const texts = memoryReports.all.flatMap(({ server, shares }) => {
     const text = nearlyFullMemory(shares.map(usage => [usage.share, usage] as const))
     return text === null ? [] : `${server}: ${text}`

@@ -36,6 +36,8 @@ export interface FairLimitOptions {
   readonly memory?: MemoryCost
   /** Whether a single owner may use all of it without access control, as in RocketMQ. */
   readonly isOnlyForAccounts?: true
+  /** An owner may use this multiple of what remains free. Default 1. */
+  readonly ownerFactor?: number
 }
 
 /** The accounts to which the topics, or the groups, belong. */
@@ -183,7 +185,8 @@ export class FairLimit implements Claimant {
     const { total } = this.usage
     const free = times * this.#configured - total - count
     // No owner has more than the total, so most calls need no sum.
-    return total <= free || (this.#isShared ? this.shareOf(owner) : 0) <= free
+    if (total <= free) return true
+    return (this.#isShared ? this.shareOf(owner) : 0) <= free * (this.#options.ownerFactor ?? 1)
   }
 
   /** Returns whether the owner may use `count` more. `times` multiplies the limit. */

@@ -1,5 +1,11 @@
 import type { AccessGate } from '../../../access/index.ts'
-import { type Logger, LogThrottle, Mutex, type Timer } from '../../../platform/index.ts'
+import {
+  CONNECTIONS_FACTOR,
+  type Logger,
+  LogThrottle,
+  Mutex,
+  type Timer
+} from '../../../platform/index.ts'
 import {
   DLQ_PREFIX,
   GATEWAY_GROUP,
@@ -71,11 +77,13 @@ export class Quotas {
     this.#shares = {
       topics: share('maxTopics (accounts)', owned('topics'), () => config.values.maxTopics),
       groups: share('maxGroups (accounts)', owned('groups'), () => config.values.maxGroups),
-      connections: share(
-        'connections',
-        () => this.connections,
-        () => server.limits.connectionsMax
-      )
+      connections: limits.add({
+        name: 'connections',
+        ownedBy: 'account',
+        usage: () => this.connections,
+        max: () => server.limits.connectionsMax,
+        ownerFactor: CONNECTIONS_FACTOR
+      })
     }
     store.onApplied(({ tables }) => {
       if (tables.values) this.#revision += 1
