@@ -41,10 +41,10 @@ class PoolState {
 }
 
 /**
- * Allocates the bytes of a share. An account may hold as much as then remains free, and a connection
- * as much as then remains for its account, so stalled large allocations leave space for smaller
- * ones. Those could starve the large ones, so each pool also grants one allocation at a time beyond
- * the limit: its overdraft.
+ * Allocates the bytes of a share. An account may hold as much as then remains free, and a
+ * connection as much as then remains for its account, so stalled large allocations leave space for
+ * smaller ones. Those could starve the large ones, so each pool also grants one allocation at a
+ * time beyond the limit: its overdraft.
  */
 export class MemoryAllocator {
   readonly #share: Share

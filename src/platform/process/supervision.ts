@@ -46,7 +46,7 @@ export type Endpoints = {
 export type FromBroker =
   | { type: 'listen'; id: number; port: number; host: string | undefined }
   | { type: 'close'; id: number }
-  /** Sent with a copy of the port, on which the supervisor accepts nothing until the broker ends. */
+  /** Sent with a copy of the port, on which the supervisor accepts again if the broker ends. */
   | { type: 'accepting'; id: number }
   /** The broker has its own copy of a connection. */
   | { type: 'taken'; connection: number }

@@ -132,6 +132,16 @@ export interface PullLimits {
   filterUnits: number
 }
 
+export const DEFAULT_PULL_LIMITS: PullLimits = {
+  memoryBytes: 262_144,
+  memoryCount: 32,
+  diskBytes: 65_536,
+  diskCount: 8,
+  /** For a machine with 4 GiB. The broker sets the value for its machine. */
+  hotDataBytes: 1_717_986_918,
+  filterUnits: 800
+}
+
 const view = new StoredMessageView()
 
 /** Returns whether a pull with these tags or this filter would return the stored message. */

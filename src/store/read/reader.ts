@@ -35,18 +35,10 @@ import type { ReadableQueue } from './readableQueues.ts'
 import type { StoreReaderHost } from './readerHost.ts'
 import { Selection } from './selection.ts'
 
-export const DEFAULT_PULL_LIMITS: PullLimits = {
-  memoryBytes: 262_144,
-  memoryCount: 32,
-  diskBytes: 65_536,
-  diskCount: 8,
-  /** For a machine with 4 GiB. The broker sets the value for its machine. */
-  hotDataBytes: 1_717_986_918,
-  filterUnits: 800
-}
-
 /** Maximum number of lists of messages that one pull reads from disk for its filter. */
 const FILTER_READS_MAX = 8
+
+type Pulled = PullResult | Promise<PullResult>
 
 export class Reader {
   readonly #host: StoreReaderHost
@@ -81,12 +73,12 @@ export class Reader {
       queue.deliveredOffset = Math.max(queue.deliveredOffset, offset + 1)
   }
 
-  pull(request: PullRequest): PullResult | Promise<PullResult> {
+  pull(request: PullRequest): Pulled {
     const isCompacted = this.#host.tables.compacted.has(request.topic)
     return isCompacted ? this.#compacted.pull(request) : this.#pullQueued(request)
   }
 
-  #pullQueued(request: PullRequest): PullResult | Promise<PullResult> {
+  #pullQueued(request: PullRequest): Pulled {
     try {
       const result = this.#pull(request)
       return result instanceof Promise ? result.catch(error => this.#retry(request, error)) : result
@@ -108,7 +100,7 @@ export class Reader {
     return await this.#pull(request)
   }
 
-  #pull(request: PullRequest): PullResult | Promise<PullResult> {
+  #pull(request: PullRequest): Pulled {
     const queue = this.#host.queues.find(request.topic, request.queueId)
     const offset = this.#host.queues.resolve(request.topic, request.queueId, request.offset)
     if (!Object.is(offset, request.offset))
@@ -130,7 +122,7 @@ export class Reader {
     request: PullRequest,
     queue: ReadableQueue | undefined,
     offset: number
-  ): PullResult | Promise<PullResult> {
+  ): Pulled {
     const isBeyond = request.offset > offset
     const mustReport = request.maxSpan !== undefined
     // Clients take up to 20 s to act on PULL_OFFSET_MOVED, so return the messages immediately.
@@ -436,11 +428,7 @@ export class Reader {
       : messages <= limits.memoryCount && bytes <= limits.memoryBytes
   }
 
-  #read(
-    request: PullRequest,
-    queue: ReadableQueue,
-    selection: Selection
-  ): PullResult | Promise<PullResult> {
+  #read(request: PullRequest, queue: ReadableQueue, selection: Selection): Pulled {
     if (selection.messages === 0) {
       this.#host.counters.getMissed += 1
       if (selection.skipsTo > 0) return this.#skipToStart(request, queue, selection)
@@ -450,11 +438,10 @@ export class Reader {
       }
     }
     const loaded = selection.loaded && selection.loadedChunk()
-    if (loaded !== null)
-      return (
-        this.#reserve(request, queue, selection, DeliveryPool.disk) ??
-        this.#found(queue, selection, [loaded])
-      )
+    if (loaded !== null) {
+      const instead = this.#reserve(request, queue, selection, DeliveryPool.disk)
+      return instead ?? this.#found(queue, selection, [loaded])
+    }
     const log = this.#host.log()
     const chunks: Buffer[] = []
     for (let i = 0; i < selection.positions.length; i++) {
@@ -462,10 +449,8 @@ export class Reader {
       if (chunk === null) {
         if (request.holdsChunks) this.release(chunks)
         const pool = poolAt(this.#host.whole, selection.positions[i]!)
-        return (
-          this.#reserve(request, queue, selection, pool) ??
-          this.#readCold(request, queue, selection)
-        )
+        const instead = this.#reserve(request, queue, selection, pool)
+        return instead ?? this.#readCold(request, queue, selection)
       }
       chunks.push(chunk)
     }
@@ -481,7 +466,7 @@ export class Reader {
     queue: ReadableQueue,
     selection: Selection,
     pool: MemoryPool
-  ): PullResult | Promise<PullResult> | null {
+  ): Pulled | null {
     const maxBytes = selection.smallerBytes(pool)
     if (maxBytes !== null) return this.#pull({ ...request, maxBytes })
     return selection.tryReserve(pool) ? null : noMemory(queue, selection)

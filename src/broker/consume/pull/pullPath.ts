@@ -1,4 +1,4 @@
-import { FAIR_FRACTION, MemoryReservation, reasonOf } from '../../../platform/index.ts'
+import { type MemoryReservation, reasonOf } from '../../../platform/index.ts'
 import {
   COPYING_GROUP,
   CommandFlag,
@@ -39,6 +39,7 @@ import { FollowerReads } from './followerReads.ts'
 import { MemberLag } from './lag.ts'
 import { Pull } from './pull.ts'
 import { pullCode } from './pullCode.ts'
+import { reservationFor } from './pullMemory.ts'
 import { QueriedSubscriptions } from './queriedSubscriptions.ts'
 import { BACKLOG_BUDGET_MS, PullScheduler, TAIL_BUDGET_MS } from './scheduler.ts'
 import { ServingHost } from './servingHost.ts'
@@ -78,11 +79,6 @@ type Needs = Pick<
 const UNREAD_BYTES_MAX = 8_388_608
 /** A consumer with more unread messages in a queue reads a backlog. One pull returns as many. */
 const TAIL_MESSAGES_MAX = 32
-/**
- * Size up to which a response only counts as output. It is written in the tick in which its read
- * ends, and few reads run at once.
- */
-const UNRESERVED_BYTES_MAX = 65_536
 /** Time after which a pull without memory returns to its client, which times out at 10 s, ms. */
 const MEMORY_WAIT_MS = 5_000
 
@@ -275,7 +271,7 @@ export class PullPath {
       })
       return
     }
-    const memory = pull.memory ?? this.#newMemory(pull)
+    const memory = pull.memory ?? reservationFor(pull, this.#broker.platform.memory)
     pull.memory = null
     const shared = this.skipped.filterOf(pull)
     const result = this.#broker.store.reader.pull({
@@ -313,16 +309,6 @@ export class PullPath {
         this.#failed(pull, error)
       }
     )
-  }
-
-  /** Lets the small responses of slow readers wait too, before they overfill the share `output`. */
-  #newMemory(pull: Pull): MemoryReservation {
-    const { deliveries, output } = this.#broker.platform.memory.shares
-    const { bufferedBytes } = pull.connection
-    const isExempt =
-      bufferedBytes < UNRESERVED_BYTES_MAX ||
-      bufferedBytes < (output.limitBytes - output.usedBytes) * FAIR_FRACTION
-    return new MemoryReservation(deliveries, pull, isExempt ? UNRESERVED_BYTES_MAX : 0)
   }
 
   #onRead(pull: Pull, result: PullResult, memory: MemoryReservation, first: boolean): void {

@@ -27,7 +27,7 @@ type Needs = Pick<CoreContext, 'platform' | 'store' | 'term' | 'config' | 'logge
 
 /** Pause after a search that found no unused group, ms. */
 const RESCAN_MS = 5_000
-/** Fraction of `maxGroups` from which groups are evicted with access control. An account has half. */
+/** With access control, eviction begins at this fraction of `maxGroups`: an account has half. */
 const ACCOUNT_FRACTION = 0.45
 /** Maximum number of groups that are created concurrently. */
 const CREATING_MAX = 10_000
