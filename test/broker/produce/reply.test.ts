@@ -207,17 +207,18 @@ t.test('a reply is pushed to the client that asked', async t => {
     await registered(hanging)
     const body = 'x'.repeat(4_194_304)
     const first: Promise<RemotingCommand>[] = []
-    for (let i = 1; i <= 16; i++) {
+    for (let i = 1; i <= 8; i++) {
       first.push(reply(replier, hanging.id, body))
       await until(() => asked === i)
     }
-    const rejected = await reply(replier, requester.id, 'one more')
+    const rejected = await reply(replier, hanging.id, body)
     t.equal(rejected.code, ResponseCode.SYSTEM_ERROR)
     t.match(rejected.remark, /broker busy.*requesters have not taken/)
-    t.equal(received.length, 0)
+    t.equal((await reply(replier, requester.id)).code, 0, 'other askers get their replies')
+    t.equal(received.splice(0).length, 1)
     for (const reply of waiting) reply(response(0))
     t.ok((await Promise.all(first)).every(response => response.code === 0))
-    t.equal((await reply(replier, requester.id)).code, 0, 'and it goes on')
+    t.equal((await reply(replier, requester.id, body)).code, 0, 'and it goes on')
     t.equal(received.splice(0).length, 1)
   })
 

@@ -43,7 +43,7 @@ type Needs = Pick<
 const EMPTY = Buffer.alloc(0)
 /**
  * Maximum number of replies, and bytes of their bodies, that wait for a client's response. A
- * hanging client takes 10 s.
+ * hanging client takes 10 s. Accounts get fair shares; without access control, requesters do.
  */
 const waitingMax = 4_096
 
@@ -57,13 +57,7 @@ export function replyHandlers(
 ): Handlers<ProduceContext> {
   const load = { replies: new QuotaUsage(), bytes: new QuotaUsage() }
   const limitOf = (name: string, usage: QuotaUsage, max: number): FairLimit =>
-    limits.add({
-      name,
-      ownedBy: 'client',
-      usage: () => usage,
-      max: () => max,
-      isOnlyForAccounts: true
-    })
+    limits.add({ name, ownedBy: 'client', usage: () => usage, max: () => max })
   const replyLimit = limitOf('pending replies', load.replies, waitingMax)
   const byteLimit = limitOf(
     'pending replies (bytes)',
@@ -73,13 +67,14 @@ export function replyHandlers(
   memory.shares.input.track(() => load.bytes.total)
   const handle: Handle<RemotingCommand, ProduceContext> = async (request, caller, broker) => {
     const bytes = request.body?.length ?? 0
-    const { account: user } = caller
+    const reply = new Reply(path, request, caller, broker)
+    const user = caller.account || (reply.requester ?? '')
     if (!replyLimit.admits(user) || !byteLimit.admits(user, bytes))
       return path.responses.rejection(CONGESTED, request.version)
     load.replies.add(user)
     if (bytes > 0) load.bytes.add(user, bytes)
     try {
-      return await new Reply(path, request, caller, broker).run()
+      return await reply.run()
     } finally {
       load.replies.remove(user)
       if (bytes > 0) load.bytes.remove(user, bytes)
@@ -99,6 +94,7 @@ class Reply {
   readonly #broker: Needs
   readonly #header = new SendHeader()
   readonly #body: Buffer
+  readonly #properties: Map<string, string>
 
   constructor(path: SendPath, request: RemotingCommand, caller: Caller, broker: Needs) {
     this.#path = path
@@ -107,6 +103,12 @@ class Reply {
     this.#broker = broker
     sendHeaderFromCommand(request, this.#header)
     this.#body = request.body ?? EMPTY
+    this.#properties = decodeProperties(this.#header.properties)
+  }
+
+  /** The id of the client that awaits the reply. */
+  get requester(): string | undefined {
+    return this.#properties.get(MessageProperty.REPLY_TO_CLIENT)
   }
 
   async run(): Promise<RemotingCommand> {
@@ -146,11 +148,10 @@ class Reply {
 
   /** Returns the remark of a failure; null if the client has the reply. */
   async #push(queueId: number): Promise<string | null> {
-    const properties = decodeProperties(this.#header.properties)
-    const clientId = properties.get(MessageProperty.REPLY_TO_CLIENT)
+    const clientId = this.requester
     if (clientId === undefined)
       return `reply message properties[${MessageProperty.REPLY_TO_CLIENT}] is null`
-    const fields = this.#pushFields(queueId, properties)
+    const fields = this.#pushFields(queueId, this.#properties)
     switch (await pushReply(this.#broker, clientId, { fields, body: this.#body })) {
       case 'pushed':
         return null
