@@ -122,7 +122,9 @@ export function registrationHandlers(context: NameServerContext): NameServerHand
           })
         }
       }
-      const { haServerAddr, masterAddr } = result
+      const { haServerAddr } = result
+      // A leader that gets no address takes itself for listed, and its probes say so.
+      const masterAddr = result.masterAddr ?? (result.outcome === 'refused' ? otherLog : null)
       // Our brokers use the list only to mark their topics.
       const isNeeded = (topic: string): boolean =>
         header.topicChanges === undefined || registration.topics?.get(topic)?.order === false

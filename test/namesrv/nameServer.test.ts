@@ -276,8 +276,10 @@ t.test(
   'a group that began empty gets id 0 when the last member of the former one is gone',
   async t => {
     const peer = await (await startNameServer(t)).connect()
-    const join = (id: number, addr: string, stateVersion: number) =>
-      register(peer, { id, addr, version: { stateVersion }, topics: { T: {} } })
+    const join = (id: number, addr: string, stateVersion: number) => {
+      const fields = { logId: addr.slice(0, 3) }
+      return register(peer, { id, addr, fields, version: { stateVersion }, topics: { T: {} } })
+    }
     const leave = (brokerAddr: string) =>
       invoke(peer, RequestCode.UNREGISTER_BROKER, { brokerName: 'b', brokerAddr })
     await join(0, 'old:1', 9)
@@ -286,8 +288,10 @@ t.test(
     await join(2, 'new:2', 1)
     await join(0, 'new:1', 1)
     t.equal(await seen(peer, 'T'), '2=new:2 3=old:3 / perm 6 queues 4')
+    await join(3, 'old:3', 9)
+    t.match((await join(0, 'new:1', 1)).extFields, { masterAddr: 'old:3' }, 'it learns why')
     await leave('old:3')
-    await join(0, 'new:1', 1)
+    t.notOk((await join(0, 'new:1', 1)).extFields?.['masterAddr'])
     t.equal(await seen(peer, 'T'), '0=new:1 2=new:2 / perm 6 queues 4')
   }
 )
