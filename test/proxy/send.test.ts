@@ -375,6 +375,37 @@ t.test('limits and the check of types follow the settings', async t => {
   t.equal(await send({ userProperties: { a: '1', b: '2' } }), Code.MESSAGE_PROPERTIES_TOO_LARGE)
 })
 
+t.test("a message beyond a proxy's limit is stored when its setting is raised", async t => {
+  const cluster = await startCluster(t, 1, { maxMessageSize: '5000000' })
+  await cluster.settled()
+  await cluster.topic('Any', 1)
+  const raised = {
+    maxMessageSize: 5_000_000,
+    userPropertyMaxNum: 129,
+    maxUserPropertySize: 20_000,
+    maxDelayTimeMills: 200_000_000,
+    enableTopicMessageTypeCheck: false
+  }
+  const deliveryTimestamp = { seconds: Math.floor(Date.now() / 1000) + 172_800, nanos: 0 }
+  const many = Object.fromEntries(Array.from({ length: 129 }, (_, i) => [`p${i}`, 'x']))
+  const cases: readonly [MessageDraft, RegExp][] = [
+    [{ body: Buffer.alloc(4_194_305) }, /the body has 4194305 bytes, limit 4194304/],
+    [{ userProperties: many }, /129 properties, limit 128/],
+    [{ userProperties: { a: 'x'.repeat(17_000) } }, /17001 bytes, limit 16384/],
+    [{ systemProperties: { deliveryTimestamp } }, /must be within 24 hours/],
+    [{ systemProperties: { messageGroup: 'g' } }, /current message type not match/]
+  ]
+  for (const settings of [{}, raised]) {
+    const client = new RpcClient((await startProxy(t, cluster.nameServer, settings)).port, 'sender')
+    t.teardown(() => client.close())
+    for (const [given, error] of cases) {
+      const sent = await client.call('SendMessage', { messages: [message('Any', given)] })
+      const wanted = settings === raised ? { code: Code.OK } : { message: error }
+      t.match(sent.entries[0]?.status ?? sent.status, wanted)
+    }
+  }
+})
+
 t.test('a send is stored although its leader was killed', async t => {
   const cluster = await startCluster(t, 3)
   const leader = await cluster.settled()

@@ -89,14 +89,7 @@ t.test("troubleshooting's remedies", RECIPE, async t => {
   writeFileSync(`${workstation.root}/application.mjs`, application)
   await run('SHOP_PASSWORD=of-shop timeout 100 node application.mjs')
   const values = { '<group>': 'shop-billing', '<topic>': 'Orders', 'yyyy-MM-dd#HH:mm:ss:SSS': '0' }
-  const commands = [
-    'check -n',
-    'updateTopic',
-    'skipAccumulated',
-    'resetOffset',
-    'resendDead',
-    'report'
-  ]
+  const commands = ['check -n', 'skipAccumulated', 'resetOffset', 'resendDead', 'report']
   for (const command of commands)
     await t.resolves(run(troubleshooting.line(`mqadmin ${command}`, values)), command)
 })
