@@ -1,5 +1,5 @@
 // tier: thorough (starts many processes)
-import { writeFileSync } from 'node:fs'
+import { readdirSync, readlinkSync, writeFileSync } from 'node:fs'
 import net from 'node:net'
 import { join } from 'node:path'
 import process from 'node:process'
@@ -52,6 +52,20 @@ async function isRejected(port: number): Promise<boolean> {
     })
     socket.once('error', () => resolve(true))
   })
+}
+
+/** Returns the number of sockets that both a supervisor and its broker have open. Linux only. */
+function commonSockets(supervisor: number): number {
+  const [own, others] = [supervisor, brokerOf(supervisor)!].map(pid =>
+    readdirSync(`/proc/${pid}/fd`).flatMap(fd => {
+      try {
+        return readlinkSync(`/proc/${pid}/fd/${fd}`)
+      } catch {
+        return [] // It was closed meanwhile.
+      }
+    })
+  )
+  return own!.filter(name => name.startsWith('socket:') && others!.includes(name)).length
 }
 
 t.test('a single broker', async t => {
@@ -128,13 +142,13 @@ t.test('a single broker', async t => {
     t.match(await proxy.invoke(address, naming, 60_000), { code: 0 })
     const proxied = pull(proxy).catch(error => error)
     await roundTrip(proxy)
+    const ports = commonSockets(supervisor)
     const secure = remotingClient(t, true)
     const encrypted = pull(secure).catch(error => error)
     await roundTrip(secure)
     const held = pull()
     await roundTrip(consumer)
-    // The supervisor has its copy when it has handed over a later connection.
-    await roundTrip(remotingClient(t))
+    await eventually(async () => commonSockets(supervisor) === ports + 2)
     process.kill(brokerOf(supervisor)!, 'SIGKILL')
     t.match(await held, {
       code: ResponseCode.PULL_RETRY_IMMEDIATELY,

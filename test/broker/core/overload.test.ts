@@ -168,3 +168,16 @@ t.test('raising a quota ends its rejections', async t => {
     t.equal((await request()).code, SUCCESS, quota)
   }
 })
+
+t.test("a larger maxGroups ends an account's rejection", async t => {
+  const broker = await start(t, 512, { ...withUsers, maxGroups: '30' })
+  await grant(broker, 'shop', ['Group:app*'])
+  const shop = new UserClient(t, broker.address, 'shop')
+  let count = 0
+  const join = (): Promise<RemotingCommand> => shop.heartbeat(`app${count++}`, {})
+  let reply = await join()
+  while (reply.code === SUCCESS) reply = await join()
+  t.match(reply.remark, /has used up its share of maxGroups/)
+  broker.config.update([['maxGroups', '40']])
+  t.equal((await join()).code, SUCCESS)
+})
