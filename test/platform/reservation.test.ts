@@ -57,6 +57,17 @@ t.test('the slow connections of an account leave memory for its others', async t
   t.notOk(share.allocator.isContended(pool, connections[1]!), 'it holds memory, and evicts nobody')
 })
 
+t.test('the wait of a connection with unread output closes no other', async t => {
+  const share = new MemoryShare(10)
+  fill(() => open(share), 20)
+  for (const isPatient of [true, false]) {
+    const memory = Object.assign(open(share), { isPatient })
+    memory.tryResize(20, FAST)
+    void memory.wait()
+    t.equal(share.allocator.isContended(FAST, {}), !isPatient)
+  }
+})
+
 t.test('sizes above the limit are granted one at a time, by connection in turn', async t => {
   const share = new MemoryShare(10)
   const [first] = fill(() => open(share), 20)

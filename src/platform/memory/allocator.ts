@@ -15,6 +15,8 @@ export interface MemoryPool {
   readonly headroom: number
   /** Bytes from which a connection gets no more. */
   readonly connectionBytesMax: number
+  /** A connection's other allocations count so many times against its room. Default 1. */
+  readonly connectionWeight?: number
   /** Whether memory that the share only tracks is unavailable to it too. */
   readonly countsTracked?: boolean
 }
@@ -30,6 +32,8 @@ export interface Allocation {
   readonly pool: MemoryPool
   readonly owner: MemoryOwner
   bytes: number
+  /** Whether its wait is no reason to close a stalled connection. */
+  readonly isPatient?: boolean
 }
 
 class PoolState {
@@ -65,7 +69,7 @@ export class MemoryAllocator {
     const { pool, owner, bytes } = allocation
     const state = this.#stateOf(pool)
     if ((state.held.get(owner.connection) ?? 0) >= pool.connectionBytesMax) return false
-    if (!this.#fits(allocation, bytes, pool)) {
+    if (2 * bytes > this.#roomOf(owner, pool, pool, 0)) {
       if (state.overdraft !== null) return false
       state.overdraft = allocation
     }
@@ -78,7 +82,8 @@ export class MemoryAllocator {
     const { overdraft, held } = this.#stateOf(allocation.pool)
     const otherBytes = held.get(allocation.owner.connection)! - allocation.bytes
     if (overdraft === allocation || otherBytes >= pool.connectionBytesMax) return false
-    if (!this.#fits(allocation, bytes, pool)) return false
+    if (2 * bytes > this.#roomOf(allocation.owner, allocation.pool, pool, allocation.bytes))
+      return false
     allocation.bytes += bytes
     this.#count(allocation, bytes)
     return true
@@ -92,13 +97,15 @@ export class MemoryAllocator {
   /** Returns whether another connection waits in the pool, although it holds nothing of it. */
   isContended(pool: MemoryPool, connection: object): boolean {
     const { waiting, held } = this.#stateOf(pool)
-    for (const other of waiting.keys()) if (other !== connection && !held.has(other)) return true
+    for (const [other, queue] of waiting)
+      if (other !== connection && !held.has(other) && !queue.keys().next().value!.isPatient)
+        return true
     return false
   }
 
   /** Returns a size that leaves room for the next owners, however many take as much. */
-  fairBytes(pool: MemoryPool, owner: MemoryOwner): number {
-    return Math.floor(this.#roomOf(owner, pool, pool) * FAIR_FRACTION)
+  fairBytes(pool: MemoryPool, owner: MemoryOwner, grantedBytes: number): number {
+    return Math.floor(this.#roomOf(owner, pool, pool, grantedBytes) * FAIR_FRACTION)
   }
 
   /** Calls back when the bytes are allocated. `onGranted` must not call the allocator. */
@@ -133,15 +140,17 @@ export class MemoryAllocator {
     }
   }
 
-  #fits({ pool, owner }: Allocation, bytes: number, limiting: MemoryPool): boolean {
-    return 2 * bytes <= this.#roomOf(owner, pool, limiting)
-  }
-
   /** Returns the free bytes of a pool, less those that the account and the connection hold. */
-  #roomOf({ account, connection }: MemoryOwner, pool: MemoryPool, limiting: MemoryPool): number {
+  #roomOf(
+    { account, connection }: MemoryOwner,
+    pool: MemoryPool,
+    limiting: MemoryPool,
+    grantedBytes: number
+  ): number {
     const { available, permits } = this.#share
     const { held } = this.#stateOf(pool)
-    const own = held.get(connection) ?? 0
+    const otherBytes = Math.max(0, (held.get(connection) ?? 0) - grantedBytes)
+    const own = grantedBytes + otherBytes * (pool.connectionWeight ?? 1)
     const ofAccount = held.get(account) ?? 0
     const freeBytes = pool.countsTracked ? available - this.#share.trackedBytes : available
     return freeBytes - permits * limiting.headroom - ofAccount - own

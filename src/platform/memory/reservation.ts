@@ -15,6 +15,8 @@ export class MemoryReservation {
   bytes = 0
   /** Size above which `tryResize` fails. */
   bytesMax = Number.POSITIVE_INFINITY
+  /** See `Allocation.isPatient`. */
+  isPatient: boolean = false
   readonly #allocator: MemoryAllocator
   readonly #owner: MemoryOwner
   readonly #exemptBytes: number
@@ -50,14 +52,14 @@ export class MemoryReservation {
 
   /** Returns the size to which such an operation shrinks, so that it rarely makes others wait. */
   fairBytes(pool: MemoryPool): number {
-    const fair = this.#allocator.fairBytes(pool, this.#owner)
+    const fair = this.#allocator.fairBytes(pool, this.#owner, this.grantedBytes)
     return Math.max(this.#exemptBytes, this.grantedBytes, fair)
   }
 
   /** Returns whether the operation may use so many bytes in total. */
   tryResize(bytes: number, pool: MemoryPool): boolean {
     if (bytes > this.bytesMax || (bytes > this.#exemptBytes && !this.#tryAcquire(bytes, pool))) {
-      this.#denied = { pool, owner: this.#owner, bytes }
+      this.#denied = { pool, owner: this.#owner, bytes, isPatient: this.isPatient }
       return false
     }
     this.bytes = bytes

@@ -4,12 +4,15 @@ import type { WholeLog } from './wholeLog.ts'
 /** With one more message in each of three pools, this stays below a connection's output limit. */
 const connectionBytesMax = 6 * 1024 * 1024
 
+/** A slow link may keep what its connection has taken for minutes, so the first take little. */
+const connectionWeight = 16
+
 /** The pools of the share `deliveries`. A slower source leaves more memory to the others. */
 export const DeliveryPool = {
   /** Responses with cached messages, until they are written. */
-  cache: { headroom: 0, connectionBytesMax },
+  cache: { headroom: 0, connectionBytesMax, connectionWeight },
   /** Responses with messages from the disk. */
-  disk: { headroom: 1 / 4, connectionBytesMax },
+  disk: { headroom: 1 / 4, connectionBytesMax, connectionWeight },
   /** Responses with messages from tiered storage. */
   bucket: { headroom: 1 / 2, connectionBytesMax },
   /** Messages that are stored again, until their commit. */

@@ -52,6 +52,8 @@ t.test(
       if (code !== SUCCESS) throw new Error(`the pull got ${code}`)
       offset += decodeStoredMessages(body!).length
     }
+    const popped = await shop.popOne('Orders', 'shop')
+    t.equal(popped.code, SUCCESS)
     t.equal(waits.calls.filter(({ args }) => args[0].owner.connection === fast).length, 0)
     t.ok(output.usedBytes < 2 * output.limitBytes, 'the limit at which a connection is dropped')
   }

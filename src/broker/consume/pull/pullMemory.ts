@@ -14,5 +14,7 @@ export function reservationFor(pull: Pull, { shares }: MemoryBudget): MemoryRese
   const isExempt =
     bufferedBytes < UNRESERVED_BYTES_MAX ||
     bufferedBytes < (output.limitBytes - output.usedBytes) * FAIR_FRACTION
-  return new MemoryReservation(deliveries, pull, isExempt ? UNRESERVED_BYTES_MAX : 0)
+  const memory = new MemoryReservation(deliveries, pull, isExempt ? UNRESERVED_BYTES_MAX : 0)
+  memory.isPatient = !isExempt
+  return memory
 }

@@ -39,7 +39,7 @@ export async function checkCrash(cluster: Cluster): Promise<Record<string, boole
   const address = cluster.address(leader)
   const consumer = connectionTo(address, TIMEOUT_MS)
   const pull = consumer(RequestCode.PULL_MESSAGE, LONG_POLL)
-  // The supervisor has its copy of a connection when it has handed over a later one.
+  // The broker has sent the supervisor a copy of the connection before these responses.
   for (const responds of [consumer, connectionTo(address, TIMEOUT_MS)])
     if ((await responds(RequestCode.GET_BROKER_RUNTIME_INFO)) !== RESPONDED)
       throw new Error(`${leader} does not respond before the crash`)
