@@ -311,6 +311,8 @@ t.test(
     await group.level()
     await away.stop()
     await away.start()
+    // It was the leader, and the first entry of the next term changes the state's time.
+    await group.leader()
     await group.level()
     t.strictSame(
       await everything(away.store, group.sent),
