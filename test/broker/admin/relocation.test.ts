@@ -31,6 +31,8 @@ const HOUR_MS = 3_600_000
 const settings: Settings = {
   mappedFileSizeCommitLog: String(SEGMENT_BYTES),
   cleanFileForciblyEnable: 'true',
+  // With both defaults, the files that fill this disk would not count.
+  diskSpaceWarningLevelRatio: '89',
   messageDelayLevel: '100s 1h',
   recallMessageEnable: 'true',
   transactionTimeOut: String(HOUR_MS),
