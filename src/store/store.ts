@@ -152,7 +152,10 @@ export class WritableStore {
 
   /** The state of retention. */
   get retention(): Readonly<
-    Pick<Retention, 'backlogs' | 'absenceMs' | 'isProtected' | 'mayRejectSends' | 'undeletable'>
+    Pick<
+      Retention,
+      'backlogs' | 'isPinned' | 'absenceMs' | 'isProtected' | 'mayRejectSends' | 'undeletable'
+    >
   > {
     return this.#current.retention
   }

@@ -30,6 +30,8 @@ function causeOf({ store, config }: Needs): string {
     return `Segments that are not in tiered storage stay, because ${store.tiered.blocker}`
   if (config.settings.cleanFileForcibly === false)
     return 'Unexpired messages may not be deleted: shorten fileReservedTime, or allow it with cleanFileForciblyEnable'
+  if (store.raft.ready && store.retention.isPinned)
+    return 'Delayed or other pending messages keep the oldest segment. If they fill half of the log (LMQ3002), add disk space, or wait until they are delivered'
   return isFull
     ? 'If retention does not free it within seconds, add disk space'
     : 'mqadmin raftStatus shows the full disks'

@@ -95,6 +95,8 @@ export class Retention {
   #expireDueMs = 0
   /** Current only on the leader. */
   backlogs = NO_BACKLOGS
+  /** Whether the leader's last trim had to wait for a relocation. */
+  isPinned = false
   readonly diskUsage: DiskUsage
   readonly tiered: TieredRetention
 
@@ -380,7 +382,8 @@ export class Retention {
       count += 1
       if (next.firstPosition <= pinned) free = count
     }
-    if (free < count) this.#reportPinned(segments.slice(free, count + 1))
+    this.isPinned = free < count
+    if (this.isPinned) this.#reportPinned(segments.slice(free, count + 1))
     return { count: free, expired: Math.min(expired, free) }
   }
 

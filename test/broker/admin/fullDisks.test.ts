@@ -10,15 +10,15 @@ const DISK_SEGMENTS = 24
 const MESSAGES_PER_SEGMENT = 3
 const BODY = 'x'.repeat(SEGMENT_BYTES / MESSAGES_PER_SEGMENT - 1_000)
 
-async function onSmallDisk(c: SimulatedGroups) {
-  c.machine('a').disk.shownBytes = DISK_SEGMENTS * SEGMENT_BYTES
+async function onSmallDisk(c: SimulatedGroups, segments = DISK_SEGMENTS) {
+  c.machine('a').disk.shownBytes = segments * SEGMENT_BYTES
   const fixture = await fixtureOf(c)
   return {
     ...fixture,
     /** Sends this many disks of `Filler`, a message a second. Resolves to the first rejection. */
-    async pour(disks: number): Promise<Error | null> {
-      for (let n = 0; n < disks * DISK_SEGMENTS * MESSAGES_PER_SEGMENT; n++) {
-        const error = await fixture.send('Filler', BODY).then(
+    async pour(disks: number, properties = {}): Promise<Error | null> {
+      for (let n = 0; n < disks * segments * MESSAGES_PER_SEGMENT; n++) {
+        const error = await fixture.send('Filler', BODY, properties).then(
           () => null,
           (error: Error) => error
         )
@@ -136,6 +136,19 @@ t.test(
     await c.run('updateBrokerConfig -c C -k cleanFileForciblyEnable -v true')
     await c.pause(5_000)
     t.equal(await pour(0.3), null)
+  })
+)
+
+t.test(
+  'scheduled messages that fill the disk are named, and sends resume once they are delivered',
+  withGroups(SMALL, async (t, c) => {
+    // The space beyond the limit must hold the copies of a segment's messages.
+    const { store, pour } = await onSmallDisk(c, 2 * DISK_SEGMENTS)
+    const rejection = await pour(1, { TIMER_DELAY_SEC: '150' })
+    t.match(rejection?.message, 'Delayed or other pending messages keep the oldest segment')
+    await c.pause(200_000)
+    t.ok(store.queues.maxOffset('Filler', 0) > 0)
+    t.equal(await pour(0.1), null)
   })
 )
 

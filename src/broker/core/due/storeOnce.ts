@@ -88,10 +88,14 @@ function append(
   // The logical queue has moved since the message was built. A later attempt sends it there.
   if (messages.some(({ topic, queueId }) => broker.topics.isQueueClosed(topic, queueId)))
     return 'busy'
+  // Pending messages that fill the disk can leave it only by being delivered.
+  const { retention, diskUsage } = broker.store
+  const unpins =
+    retention.isPinned && messages[0]!.original !== undefined && diskUsage.hasOnlyReserve
   const result = term.tryAppend(messages, {
     payer: mark.payer,
     commands: mark.commands,
-    freesSpace: options.moves
+    freesSpace: options.moves || unpins
   })
   return typeof result === 'string'
     ? result
