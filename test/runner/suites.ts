@@ -90,6 +90,9 @@ const SIMULATIONS: Suite[] = [
       night(1, '--seeds 2000000001..2000000002 --first'),
       commit(0.5, '--seeds 1..2 --with bucket --first'),
       commit(0.5, '--seeds 1..1 --with scaling'),
+      // Healthy clusters with default settings.
+      commit(0.5, '--seeds 3000000001..3000000003'),
+      night(8, '--seeds 3000000004..3000000060'),
       night(8, '--seeds 2000000001..2000000040 --with scaling'),
       night(5, '--seeds 3..24'),
       night(2, '--seeds 10000001..10000008'),
@@ -172,7 +175,7 @@ const SIMULATIONS: Suite[] = [
     after: 'src/broker, consumers',
     command: `env TZ=UTC ${program('model/main')}`,
     cores: 1,
-    steps: [night(5, '--seeds 6..120')]
+    steps: [night(9, '--seeds 6..120')]
   },
   {
     name: 'combinations',

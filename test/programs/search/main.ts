@@ -70,7 +70,7 @@ async function searchAll(targets: readonly Target[]): Promise<boolean> {
     // The time that a target leaves unused goes to the later ones.
     const shares = targets.slice(count++).reduce((sum, { share }) => sum + share, 0)
     const startMs = performance.now()
-    const firstSeed = options.firstSeed ?? randomInt(...FRESH_SEEDS)
+    const firstSeed = options.firstSeed ?? randomInt(...FRESH_SEEDS) + (target.seedsFrom ?? 0)
     let error: string | undefined
     const result = await search(target, {
       firstSeed,

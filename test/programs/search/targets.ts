@@ -1,4 +1,5 @@
 /** The programs that a seed decides. Each is loaded when it first runs. */
+import { HEALTHY_SEEDS_FROM, SURROUNDING_SEEDS_FROM } from '../sim/plan.ts'
 import { runDifferential } from './differential.ts'
 
 /** What a regression seed leaves out of a cluster's run, as `npm run sim -- --minimize` prints it. */
@@ -18,6 +19,8 @@ export interface Target {
   readonly name: string
   /** Its part of the time of a search, relative to the others. */
   readonly share: number
+  /** Is added to a random first seed. */
+  readonly seedsFrom?: number
   /** The RocketMQ release to compare with. Such a target needs Java, and is not deterministic. */
   readonly release?: string
   /** Returns the command that runs a seed with its log. */
@@ -74,6 +77,8 @@ export const TARGETS: readonly Target[] = [
     }
   },
   cluster('cluster', 4, []),
+  // The random seeds begin at 2 000 000 000, so most of these are healthy runs.
+  { ...cluster('healthy', 6, []), seedsFrom: HEALTHY_SEEDS_FROM - SURROUNDING_SEEDS_FROM },
   cluster('bucket', 1, ['bucket']),
   cluster('scaling', 2, ['scaling']),
   {

@@ -1,5 +1,6 @@
 import { NameServer, NamesrvConfig } from '../../../src/namesrv/index.ts'
 import type { SeededRandom } from '../../helpers/seededRandom.ts'
+import { Availability } from './availability/checker.ts'
 import { Machine, type SimProcess } from './machine.ts'
 import { hostNameOf, SimNetwork } from './network.ts'
 import type { Plan } from './plan.ts'
@@ -18,6 +19,8 @@ export class SimCluster {
   readonly scheduler = new Scheduler()
   readonly network: SimNetwork
   readonly log: LogRecorder
+  readonly availability = new Availability(this.scheduler, text => this.violation(text))
+  readonly addMachine: (name: string, ip: string) => Machine
   /** By group: its founders, and then its spares. Group 1 has n10, n11 and so on. */
   readonly brokerMachines: readonly Machine[][]
   readonly nameServers: Machine[]
@@ -45,6 +48,7 @@ export class SimCluster {
       this.network.add(made)
       return made
     }
+    this.addMachine = machine
     const broker = (group: number, i: number): Machine =>
       machine(`n${10 * group + i}`, `10.0.${group}.${10 + i}`)
     this.brokerMachines = Array.from({ length: plan.groups }, (_, group) =>

@@ -5,6 +5,7 @@
  * forks, and for the exhaustive check its scenarios.
  */
 import { FORMER_BUGS } from './formerBugs.ts'
+import { HEALTHY_SEEDS_FROM } from './plan.ts'
 import { RESEND_SEEDS_FROM } from './resends.ts'
 
 export interface Edit {
@@ -24,6 +25,8 @@ export interface Mutant {
   readonly test?: string
   readonly with?: readonly string[]
   readonly flush?: 'sync' | 'async'
+  /** Number of broker groups; one by default. */
+  readonly groups?: number
   /** Is added to each seed, for a bug that only the clients of later seeds can find. */
   readonly seedsFrom?: number
 }
@@ -56,6 +59,17 @@ function keyOrder(id: string, bug: string, file: string, from: string, to: strin
 /** Returns a bug for the runs that add and remove groups. `file` is below broker, without `.js`. */
 function scaling(id: string, bug: string, file: string, from: string, to: string): Mutant {
   return one(id, bug, 'cluster', `broker/${file}.js`, from, to, { with: ['scaling'] })
+}
+
+/** Returns a bug for the availability checker. Each `file` is without `.js`. */
+function needless(
+  id: string,
+  bug: string,
+  groups: number,
+  ...edits: [string, string, string][]
+): Mutant {
+  const all = edits.map(([file, from, to]) => ({ file: `${file}.js`, from, to }))
+  return { id, bug, by: 'cluster', edits: all, groups, seedsFrom: HEALTHY_SEEDS_FROM }
 }
 
 /** Returns a bug of the core for a scenario of the exhaustive check. */
@@ -1269,5 +1283,39 @@ export const MUTANTS: readonly Mutant[] = [
     '[]',
     { test: 'programs/model/rollouts.test.js' }
   ),
+  needless(
+    'A1',
+    'a reader without offsets counts as a protected one at offset 0',
+    1,
+    [
+      'broker/consume/pull/checks',
+      'pull.settings = group;',
+      `pull.settings = group;
+      const isOwn = pull.group.endsWith('GATEWAY') || this.#broker.consumers.find(pull.group)?.messageModel === BROADCASTING;
+      if (isOwn) (this.#broker.store.tables.untracked ??= new Set()).add(pull.topic);`
+    ],
+    [
+      'store/retention/unconsumed',
+      'const resolver = resolverOf(topic);',
+      `const resolver = resolverOf(topic);
+      const position = tables.untracked?.has(topic) ? await positionOf(queue, await lookups.offsetAt(queue, from)) : before;
+      if (isOldest(position, topic, '')) found.set(offsetsKey(topic, ''), { topic, group: '', position, isProtected: true });`
+    ]
+  ),
+  needless('A2', 'a recreated broker without accounts waits for its former name', 1, [
+    'broker/cluster/exchange/exchange',
+    'const needsSource = hasAccounts(this.broker);',
+    'const needsSource = true;'
+  ]),
+  needless('A3', 'routes list the survivor of a group that has lost its majority', 2, [
+    'namesrv/routeResponses',
+    ' && running.length >= (running[0]?.quorum ?? 0)',
+    ''
+  ]),
+  needless('A4', 'what a store writes while it is measured counts as other files', 1, [
+    'store/retention/diskUsage',
+    'noiseBytes + Math.abs(after.freeBytes - before.freeBytes)',
+    'noiseBytes'
+  ]),
   ...FORMER_BUGS
 ]

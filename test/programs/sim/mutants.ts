@@ -72,8 +72,8 @@ async function hunt(build: string, mutant: Mutant, seeds: string): Promise<Verdi
     values.workers
   ]
   if (mutant.by === 'core') command.push('--depth', 'core')
-  // Only scaling needs a second group, which would shorten each group's part of a run.
-  else if (!mutant.with?.includes('scaling')) command.push('--groups', '1')
+  // A second group would shorten each group's part of a run.
+  else if (!mutant.with?.includes('scaling')) command.push('--groups', String(mutant.groups ?? 1))
   if (mutant.with !== undefined) command.push('--with', mutant.with.join())
   if (mutant.flush !== undefined) command.push('--flush', mutant.flush)
   return batchVerdict(await execute([...command, '--first']))

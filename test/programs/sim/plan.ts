@@ -5,6 +5,8 @@ export const TOPIC = 'Sim'
 
 /** Runs from this seed on draw `SURROUNDING_FAULTS`, so that all earlier seeds keep their meaning. */
 export const SURROUNDING_SEEDS_FROM = 2_000_000_000
+/** Four of five runs from this seed on have default settings and no faults (healthy/scenario.ts). */
+export const HEALTHY_SEEDS_FROM = 3_000_000_000
 const SURROUNDING_FAULTS = [
   'restartNameServers',
   'stallNameServer',
@@ -62,6 +64,8 @@ export type FaultKind = (typeof FAULTS)[number]
  */
 export interface Plan {
   readonly seed: number
+  /** Whether the run has default settings and harmless events, instead of faults. */
+  readonly isHealthy: boolean
   /** Number of broker groups, from 1 to 3. */
   readonly groups: number
   /** Sizes of the log's caches; null: consumers that keep up are served from memory. */
@@ -146,6 +150,9 @@ const STORM_TIMINGS = {
   voteRetryMaxMs: 100
 }
 
+/** For long runs, in which idle members would otherwise cause a large part of the events. */
+const IDLE_TIMINGS = { tickMs: 100, heartbeatMs: 300 }
+
 /** Returns the plan of a seed. Even seeds have several groups and small caches. */
 export function drawPlan(
   seed: number,
@@ -153,6 +160,8 @@ export function drawPlan(
   expected: RunOptions = NOTHING_EXPECTED
 ): Plan {
   const plan = drawForOneGroup(seed, random, expected)
+  if (seed >= HEALTHY_SEEDS_FROM && seed % 5 !== 0 && expected.faults.length === 0)
+    return healthy(plan, expected.groups ?? (seed % 3 === 0 ? 2 : 1))
   const own = random.fork('groups')
   const several = own.pick([2, 2, 3])
   if (expected.faults.includes('scaling'))
@@ -219,6 +228,7 @@ function drawForOneGroup(seed: number, random: SeededRandom, expected: RunOption
   const segmentBytes = random.pick([65_536, 262_144, 1_048_576])
   const plan: Plan = {
     seed,
+    isHealthy: false,
     groups: 1,
     caches: null,
     createsTopics: true,
@@ -254,6 +264,13 @@ function drawForOneGroup(seed: number, random: SeededRandom, expected: RunOption
   return mayTrim(plan) ? { ...plan, ...trimmed(later), reservedMs: null } : plan
 }
 
+/** Keeps only the speeds of a plan's disks and network. */
+function healthy(plan: Plan, groups: number): Plan {
+  const files = { segmentBytes: SEGMENT_BYTES_MIN, queueFileBytes: 2_000 }
+  const quiet = { windowBytes: 262_144, raftTimings: IDLE_TIMINGS, faults: new Map(), faultyMs: 0 }
+  return { ...plan, ...files, ...quiet, isHealthy: true, groups, clockDrift: false }
+}
+
 /** Only `--with bucket` enables tiered storage, so that all other seeds keep their meaning. */
 function withTieredStorage(plan: Plan, faults: Map<FaultKind, number>, random: SeededRandom): Plan {
   // Full disks may leave gaps, which the clients' checks would report as losses. test/tiered covers
@@ -280,9 +297,7 @@ function withScaling(plan: Plan, groups: number): Plan {
   // Each group has faults in each step. At the usual rates, no step would make progress under them.
   for (const [kind, meanMs] of faults) faults.set(kind, meanMs * groups)
   const faultyMs = plan.faultyMs / groups
-  // Idle members would otherwise cause a large part of the events.
-  const raftTimings = { tickMs: 100, heartbeatMs: 300 }
-  return { ...plan, groups, faults, faultyMs, raftTimings, reservedMs: null }
+  return { ...plan, groups, faults, faultyMs, raftTimings: IDLE_TIMINGS, reservedMs: null }
 }
 
 /** Whether the log may lose its beginning in this run. */
@@ -323,7 +338,8 @@ export function isFaultKind(name: string): name is FaultKind {
 }
 
 export function describePlan(plan: Plan): string {
-  const { faults, raftTimings, history, caches, ...flat } = plan
+  const { isHealthy, faults, raftTimings, history, caches, ...flat } = plan
+  if (isHealthy) return `seed=${plan.seed} groups=${plan.groups} healthy`
   const others = { ...flat, ...caches }
   const rest = history === null ? others : { ...others, tieredMs: history.reservedMs }
   const kinds = [...faults].map(([kind, ms]) => `${kind}/${Math.round(ms)}`)

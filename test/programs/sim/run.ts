@@ -1,9 +1,11 @@
 import { SeededRandom } from '../../helpers/seededRandom.ts'
+import { declareFaults } from './availability/plannedFaults.ts'
 import { describe, SimCluster } from './cluster.ts'
 import { Faults } from './faults.ts'
 import { SimGroup } from './group.ts'
 import { GroupChecks } from './groupChecks.ts'
 import { guardGlobals } from './guard.ts'
+import { HealthyRun } from './healthy/scenario.ts'
 import { JOB_SEEDS_FROM, JobClient } from './jobs.ts'
 import { KeyClients } from './keys.ts'
 import { LastingFaults } from './lastingFaults.ts'
@@ -109,10 +111,16 @@ export async function runSeed(
   const plan = { ...drawn, faultyMs: Math.min(drawn.faultyMs, cut.untilMs ?? drawn.faultyMs) }
   const clusterRandom = random.fork('cluster')
   const cluster = new SimCluster(plan, clusterRandom)
-  const groups = cluster.brokerMachines.map((_, at) => new SimGroup(cluster, at, clusterRandom))
-  const scenario = plan.faults.has('scaling')
-    ? new Scaling(groups, random, cut)
-    : withFixedGroups(groups, random, cut)
+  const groups = plan.isHealthy
+    ? []
+    : cluster.brokerMachines.map((_, at) => new SimGroup(cluster, at, clusterRandom))
+  declareFaults(cluster.availability, plan)
+  cluster.availability.watchLog(cluster.log)
+  const scenario = plan.isHealthy
+    ? new HealthyRun(cluster, random.fork('healthy'), cut)
+    : plan.faults.has('scaling')
+      ? new Scaling(groups, random, cut)
+      : withFixedGroups(groups, random, cut)
   const { scheduler } = cluster
   const rejected = (error: unknown): void => {
     cluster.violation(`a rejection that nobody handled: ${describe(error)}`)
@@ -150,7 +158,7 @@ export async function runSeed(
     virtualMs: scheduler.nowMs,
     ...{ groups: [], trimmed: 0, gone: 0, registerReads: 0 },
     ...figures,
-    faults: added(counted),
+    faults: added([...counted, cluster.availability]),
     warnings: [...cluster.log.warnings.keys()],
     faultyMs: plan.faultyMs,
     committedEntries: sum(groups, ({ checker }) => checker.committedCount),

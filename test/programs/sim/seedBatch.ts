@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url'
 import { compareText } from '../../../src/protocol/index.ts'
 import { coreCommand, usualCore } from './coreRun.ts'
 import { clusterCommand } from './minimize.ts'
-import type { RunOptions } from './plan.ts'
+import { HEALTHY_SEEDS_FROM, type RunOptions } from './plan.ts'
 import { nameOf, RULES } from './rules.ts'
 import { type RunResult, WHOLE_RUN } from './run.ts'
 import type { Response, Task } from './worker.ts'
@@ -60,8 +60,10 @@ export class SeedBatch {
   constructor(options: SeedBatchOptions) {
     this.#o = options
     this.#nextSeed = options.firstSeed
-    // A search for the first failure does not ask for coverage, and scaling omits some faults.
-    const isPartial = options.first || options.wanted.faults.includes('scaling')
+    // A search for the first failure does not ask for coverage, scaling omits some faults, and
+    // healthy runs omit all.
+    const hasHealthy = options.depth === 'cluster' && options.lastSeed >= HEALTHY_SEEDS_FROM
+    const isPartial = options.first || hasHealthy || options.wanted.faults.includes('scaling')
     this.#countedRuns = isPartial ? 0 : ALL_SEEN_FROM_RUNS[options.depth]
   }
 

@@ -10,7 +10,7 @@ export class LogRecorder {
   /** Number of warnings by their code, such as LMQ3072. */
   readonly warnings = new Map<string, number>()
   /** They are called for each line of a process. */
-  readonly listeners: ((name: string, message: string) => void)[] = []
+  readonly listeners: ((name: string, message: string, fields: LogFields) => void)[] = []
   readonly #nowMs: () => number
 
   constructor(nowMs: () => number) {
@@ -32,7 +32,7 @@ export class LogRecorder {
         this.warnings.set(code, (this.warnings.get(code) ?? 0) + 1)
       }
       this.add(level, name, message, fields)
-      for (const listener of this.listeners) listener(name, message)
+      for (const listener of this.listeners) listener(name, message, fields ?? {})
     }
     return { debug: () => {}, info: at('info'), warn: at('WARN'), error: at('ERROR') }
   }
