@@ -3,10 +3,13 @@ import { NameServer, NamesrvConfig } from '../../../src/namesrv/index.ts'
 import type { Clock, Platform } from '../../../src/platform/index.ts'
 import { openRaft } from '../../../src/raft/index.ts'
 import type { SeededRandom } from '../../helpers/seededRandom.ts'
+import { Availability } from '../sim/availability/checker.ts'
+import { DISK_BYTES, type Host } from '../sim/availability/host.ts'
 import { Machine, type SimProcess } from '../sim/machine.ts'
 import { hostNameOf, SimNetwork } from '../sim/network.ts'
 import { Scheduler } from '../sim/scheduler.ts'
 import { LogRecorder } from '../sim/simLogger.ts'
+import { Waits } from '../sim/waits.ts'
 import { checkCharges } from './charges.ts'
 
 export const CLUSTER = 'C'
@@ -20,7 +23,8 @@ export const SENDS_PER_SECOND = 10
 /** The only account of a cluster with access control. */
 export const ACCOUNT = { accessKey: 'admin', secretKey: 'password-of-admin' }
 
-const MODEL_SETTINGS = {
+/** Small files and short timeouts. Retention and all guards have their defaults. */
+const SMALL_SETTINGS = {
   mappedFileSizeCommitLog: String(SEGMENT_BYTES),
   mappedFileSizeConsumeQueue: '2000',
   autoCreateTopicEnable: 'false',
@@ -28,13 +32,19 @@ const MODEL_SETTINGS = {
   transactionTimeOut: '1000',
   transactionCheckInterval: '2000',
   transactionCheckMax: '1000',
-  shutdownGraceSeconds: '1',
+  shutdownGraceSeconds: '1'
+}
+
+const MODEL_SETTINGS = {
+  ...SMALL_SETTINGS,
   cancelReservedTime: '0',
   // The checks expect retention to pass lagging groups.
   cleanFileForciblyEnable: 'true',
   // Every sealed segment has expired, but only an operator's command deletes any.
   deleteWhen: '20'
 }
+
+export type Restart = 'stop' | 'kill' | 'recreate'
 
 export interface Layout {
   /** Members of the first broker group. */
@@ -45,17 +55,23 @@ export interface Layout {
   readonly hasQuota?: boolean
   /** Whether the brokers know each other, and clients know them, by host names. */
   readonly hasHostNames?: boolean
+  /** Whether retention has its defaults, and deletes only because the disks are small. */
+  readonly hasDefaults?: boolean
   /** Settings of the brokers, instead of the model's small files and short timeouts. */
   readonly settings?: Readonly<Record<string, string>>
 }
 
 /** A name server, broker groups and clients, on the simulation's time, disks and network. */
-export class ModelCluster {
+export class ModelCluster implements Host {
   readonly scheduler = new Scheduler()
   readonly log = new LogRecorder(() => this.scheduler.nowMs)
+  readonly availability = new Availability(this.scheduler, text => this.fail(text))
+  readonly nameServers = [NAME_SERVER]
+  readonly fail: (error: unknown) => void
   /** The platform of producers and operators. */
   readonly platform: Platform
   readonly layout: Layout
+  readonly random: SeededRandom
   /** Options of all clients. */
   readonly credentials: Partial<typeof ACCOUNT>
   readonly #network: SimNetwork
@@ -65,16 +81,16 @@ export class ModelCluster {
   readonly #second: Machine[]
   readonly #workers: Machine
   readonly #running = new Map<Machine, Broker>()
-  readonly #fail: (text: string) => void
   /** Adds a machine with the last byte of its address. */
   readonly addMachine: (name: string, host: number) => Machine
   #skippedMs = 0
 
-  constructor(layout: Layout, random: SeededRandom, fail: (text: string) => void) {
+  constructor(layout: Layout, random: SeededRandom, fail: (error: unknown) => void) {
     const { members, hasTwoGroups, hasQuota } = layout
     this.layout = layout
+    this.random = random
     this.credentials = hasQuota ? ACCOUNT : {}
-    this.#fail = fail
+    this.fail = fail
     this.#network = new SimNetwork(this.scheduler, random.fork('network'), {
       latencyMs: random.skewed(0.1, 3),
       windowBytes: 262_144,
@@ -89,6 +105,7 @@ export class ModelCluster {
     }
     this.#members = Array.from({ length: members }, (_, at) => machine(`n${at}`, 10 + at))
     this.#second = hasTwoGroups ? [machine('second', 15)] : []
+    if (layout.hasDefaults) for (const { disk } of this.#machines) disk.shownBytes = DISK_BYTES
     this.addMachine = machine
     this.#nameServer = machine('ns', 20)
     this.#workers = machine('workers', 31)
@@ -107,6 +124,23 @@ export class ModelCluster {
 
   get network(): SimNetwork {
     return this.#network
+  }
+
+  brokerNames(): string[] {
+    return this.layout.hasTwoGroups ? ['b', 'c'] : ['b']
+  }
+
+  brokerNameAt(address: string): string {
+    return this.#second.some(({ ip }) => address.startsWith(`${ip}:`)) ? 'c' : 'b'
+  }
+
+  running(): ReadonlyMap<Machine, Broker> {
+    return this.#running
+  }
+
+  spawn(name: string): Platform {
+    const known = this.#machines.find(machine => machine.name === name)
+    return this.respawn(known ?? this.addMachine(name, 100 + this.#machines.length))
   }
 
   /** Starts a name server, or restarts it. */
@@ -134,16 +168,33 @@ export class ModelCluster {
     }
   }
 
-  /** Stops or kills the first group's leader. Resolves when it is back and the group has a leader. */
-  async restartLeader(how: 'stop' | 'kill'): Promise<void> {
+  /**
+   * Stops or kills the first group's leader; `recreate` also empties its store, unless it is the only
+   * member. Resolves when it is back and the group has a leader.
+   */
+  async restartLeader(how: Restart): Promise<void> {
     const [machine, broker] = await this.#elected()
+    const isWiped = how === 'recreate' && this.#members.length > 1
+    const end = this.availability.begin(this.#members.length > 1 ? 'failover' : 'outage', 'b')
     this.log.add('FAULT', machine.name, how)
     this.#running.delete(machine)
     if (how === 'stop') await broker.stop()
     machine.kill()
+    if (isWiped) {
+      this.availability.happened('memberWiped')
+      machine.disk.wipe()
+      machine.state.wipe()
+    }
     await this.scheduler.delay(DOWN_MS)
     await this.#startBroker(machine)
     await this.#elected()
+    end()
+    // The next restart needs its vote.
+    if (isWiped)
+      await new Waits(this.scheduler).until('the recreated member votes', () => {
+        const { membership, trouble } = this.#running.get(machine)!.store.raft.status()
+        return membership === 'voter' && trouble === null
+      })
   }
 
   /** Cuts the power of the first group's leader. Resolves when another member leads. */
@@ -216,7 +267,7 @@ export class ModelCluster {
       dLegerPeers: group.map(each => `${each.name}-${hostOf(each)}:40911`).join(';'),
       dLegerSelfId: machine.name,
       storePathRootDir: '/store',
-      ...(this.layout.settings ?? MODEL_SETTINGS)
+      ...(this.layout.settings ?? (this.layout.hasDefaults ? SMALL_SETTINGS : MODEL_SETTINGS))
     })
     const { platform } = process
     const logClock: Clock = {
@@ -228,13 +279,12 @@ export class ModelCluster {
     }
     const config = new LiveConfig(entries, {}, platform)
     const broker = await openBroker(config, platform, this.#logger(process), {
-      fileReservedMs: 1,
-      onFatal: reason => this.#fail(`${process.name} ended: ${reason}`),
+      ...(this.layout.hasDefaults ? {} : { fileReservedMs: 1 }),
+      onFatal: reason => this.fail(`${process.name} ended: ${reason}`),
       adapters: {
         openState: directory => machine.state.open(directory),
         openNode: (options, source, state) => {
-          if (this.layout.hasQuota)
-            checkCharges(state, () => this.#running.get(machine), this.#fail)
+          if (this.layout.hasQuota) checkCharges(state, () => this.#running.get(machine), this.fail)
           return openRaft({ ...options, platform: { ...platform, clock: logClock } }, source, state)
         }
       }

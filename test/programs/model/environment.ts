@@ -1,8 +1,9 @@
 import { runMqadmin } from '../../../src/admin/index.ts'
 import { type Client, connect, type PushConsumer, RetryLater } from '../../../src/client/index.ts'
 import type { Platform } from '../../../src/platform/index.ts'
+import { Applications } from '../sim/availability/applications.ts'
 import { Chains } from './chains.ts'
-import { CLUSTER, type ModelCluster, NAME_SERVER } from './cluster.ts'
+import { CLUSTER, type ModelCluster, NAME_SERVER, type Restart } from './cluster.ts'
 import { Drafts } from './debounce.ts'
 import { Handlers } from './handlers.ts'
 import { type Group, type Kind, overlapRestart, RETRIES, TICK_PERIOD_MS, Topic } from './model.ts'
@@ -61,6 +62,7 @@ export class Environment {
   #workers!: Client
   #restart: Promise<void> | null = null
   #names = 0
+  #applications: Applications | null = null
 
   private constructor(
     cluster: ModelCluster,
@@ -242,8 +244,26 @@ export class Environment {
     await this.settle()
   }
 
+  /** How many times the size of its disks `wrapDisks` has sent to each broker group. */
+  get wraps(): number {
+    return this.#applications?.wraps ?? 0
+  }
+
+  /** Runs other applications, whose consumers come and go, until `wraps` has reached this number. */
+  async wrapDisks(wraps: number): Promise<void> {
+    if (wraps <= this.wraps) return
+    await this.settle()
+    if (this.#applications === null) {
+      this.#applications = new Applications(this.cluster, this.cluster.random.fork('applications'))
+      await this.#applications.createTopics()
+    }
+    await this.#applications.start()
+    await this.#applications.untilWraps(wraps)
+    await this.#applications.stop()
+  }
+
   /** Restarts the leader after `afterMs`, while the next commands run. */
-  async beginRestart(how: 'stop' | 'kill', afterMs: number): Promise<void> {
+  async beginRestart(how: Restart, afterMs: number): Promise<void> {
     const { members, hasTwoGroups } = this.cluster.layout
     // Keys move while a whole group is missing from the routes, which ends their guarantees.
     if (hasTwoGroups && members === 1) return
@@ -256,7 +276,7 @@ export class Environment {
     }
     this.#restart = (async () => {
       await this.pause(afterMs)
-      if (how === 'kill') for (const group of this.groups) group.leaderStops(this.nowMs)
+      if (how !== 'stop') for (const group of this.groups) group.leaderStops(this.nowMs)
       await this.cluster.restartLeader(how)
       await this.pause(AFTERMATH_MS)
       this.#restart = null

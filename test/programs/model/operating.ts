@@ -32,7 +32,7 @@ export const toggleConsumer = command(4, { group: index }, (environment, args) =
 /** Restarts the leader while the following commands run. */
 export const restart = command(
   1,
-  { how: fc.constantFrom('kill', 'stop'), afterMs: fc.nat(30) },
+  { how: fc.constantFrom('kill', 'stop', 'recreate'), afterMs: fc.nat(30) },
   (environment, { how, afterMs }) => environment.beginRestart(how, afterMs)
 )
 
@@ -169,6 +169,14 @@ export const addQueue = command(1, { topic: index }, async (environment, args) =
 
 /** Lets retention delete everything that has been written so far. */
 export const trim = command(1, {}, async environment => {
+  if (environment.cluster.layout.hasDefaults) await environment.wrapDisks(environment.wraps + 1)
+  else await deleteExpired(environment)
+  // A relocation may still be followed by another deletion.
+  await environment.settle()
+  for (const topic of environment.topics) expire(environment, topic)
+})
+
+async function deleteExpired(environment: Environment): Promise<void> {
   await environment.settle()
   if (environment.counts.has('deduplication keys')) {
     const logMs = async () => (await environment.cluster.leader()).store.raft.timeMs()
@@ -199,10 +207,7 @@ export const trim = command(1, {}, async environment => {
     await environment.pause(Math.min(ms, 10_000))
   }
   await admin.close()
-  // A relocation may still be followed by another deletion.
-  await environment.settle()
-  for (const topic of environment.topics) expire(environment, topic)
-})
+}
 
 function expire(environment: Environment, topic: Topic): void {
   for (const message of topic.queued(environment.nowMs)) {
@@ -212,5 +217,7 @@ function expire(environment: Environment, topic: Topic): void {
       if (attempt > 1 || isResent || !isLatestValue(topic, message)) group.excuse(message)
     }
   }
+  // By default, dead letters outlive their segments.
+  if (environment.cluster.layout.hasDefaults) return
   for (const group of topic.groups) for (const count of group.deadLetters.values()) count.min = 0
 }

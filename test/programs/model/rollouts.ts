@@ -78,6 +78,7 @@ export const rollout = command(
         return at < 0 ? null : `${topic} did not receive ${at}`
       })
 
+    const end = environment.cluster.availability.begin('rollout')
     const members = [await start(CHANGES[change][0]), await start(CHANGES[change][1])]
     const busy = members.find(({ tags }) => tags.includes('b'))!.consumer
     busy.pause()
@@ -98,6 +99,7 @@ export const rollout = command(
     await leaving!.consumer.close()
     await handled(staying!.tags)
     await staying!.consumer.close()
+    end()
     environment.count('rollouts')
   }
 )

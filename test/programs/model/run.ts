@@ -1,6 +1,7 @@
 import process from 'node:process'
 import fc from 'fast-check'
 import { SeededRandom } from '../../helpers/seededRandom.ts'
+import { WRAPS } from '../sim/availability/applications.ts'
 import { describe } from '../sim/cluster.ts'
 import { guardGlobals } from '../sim/guard.ts'
 import { type Layout, ModelCluster } from './cluster.ts'
@@ -47,15 +48,18 @@ const steps = Object.entries(COMMANDS).map(([name, { weight, args }]) => ({
   arbitrary: fc.tuple(fc.constant(name), args as fc.Arbitrary<unknown>) as fc.Arbitrary<Step>
 }))
 
-const scenarios: fc.Arbitrary<Scenario> = fc.record({
-  steps: fc.array(fc.oneof(...steps), { maxLength: STEPS_MAX, size: 'max' }),
-  kinds: fc.shuffledSubarray(KINDS, { minLength: 1, maxLength: 2 }),
-  // A group of three costs several times as much.
-  members: fc.constantFrom(1, 1, 1, 1, 1, 3),
-  hasTwoGroups: fc.constantFrom(false, false, false, true),
-  hasQuota: fc.constantFrom(false, false, false, false, true),
-  timing: fc.noShrink(fc.nat(9_999))
-})
+const scenarios: fc.Arbitrary<Scenario> = fc
+  .record({
+    steps: fc.array(fc.oneof(...steps), { maxLength: STEPS_MAX, size: 'max' }),
+    kinds: fc.shuffledSubarray(KINDS, { minLength: 1, maxLength: 2 }),
+    // A group of three costs several times as much.
+    members: fc.constantFrom(1, 1, 1, 1, 1, 3),
+    hasTwoGroups: fc.constantFrom(false, false, false, true),
+    hasQuota: fc.constantFrom(false, false, false, false, true),
+    timing: fc.noShrink(fc.nat(9_999)),
+    hasDefaults: fc.constantFrom(false, true, true, true, true)
+  })
+  .map(each => ({ ...each, hasDefaults: each.hasDefaults && !each.hasQuota }))
 
 export function scenarioOf(seed: number): Scenario {
   return fc.sample(scenarios, { seed, numRuns: 1, unbiased: true })[0]!
@@ -81,9 +85,15 @@ export async function run(
     cluster.scheduler.stop()
   }
   const cluster = new ModelCluster(scenario, new SeededRandom(scenario.timing), fail)
-  const { scheduler, log } = cluster
+  const { scheduler, log, availability } = cluster
+  // A script injects faults without declaring them.
+  if (script === undefined) availability.watchLog(log)
+  // The model's own groups stop and fail messages in many steps.
+  availability.begin(scenario.hasDefaults ? 'backlog' : 'shortRetention', 'model')
   const execute = async (): Promise<void> => {
     environment = await Environment.start(cluster, scenario.kinds, fail)
+    // From here on, each new segment replaces an old one.
+    if (scenario.hasDefaults) await environment.wrapDisks(1)
     for (const [name, args] of scenario.steps) {
       log.add('STEP', name, JSON.stringify(args))
       await (COMMANDS[name] as Command<unknown>).run(environment, args)
@@ -91,6 +101,7 @@ export async function run(
     await script?.(environment)
     log.add('STEP', 'end', '')
     await drain(environment)
+    if (scenario.hasDefaults) await environment.wrapDisks(WRAPS)
     scheduler.stop()
   }
   scheduler.onThrow = fail
@@ -103,7 +114,8 @@ export async function run(
     process.off('unhandledRejection', fail)
     release()
   }
-  return { violation, counts: environment?.counts ?? new Map(), lines: log.lines }
+  const counts = new Map([...(environment?.counts ?? []), ...availability.counts])
+  return { violation, counts, lines: log.lines }
 }
 
 /** Makes everything due, and checks that each group receives exactly what it must. */
