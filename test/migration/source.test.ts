@@ -14,7 +14,7 @@ import {
 import { halt, newDirectory, platform, TestClient, until } from '../broker/helpers.ts'
 import { type Cluster, startCluster } from '../client/cluster.ts'
 import { thorough } from '../helpers/needs.ts'
-import { caughtUp, copyOf, copySettings, differences, mqadmin } from './copies.ts'
+import { attempt, caughtUp, copyOf, copySettings, differences, mqadmin } from './copies.ts'
 import { checkLightMaster, lightMasters } from './imports.ts'
 import { RocketMqMaster } from './rocketmqMaster.ts'
 
@@ -319,3 +319,23 @@ for (const archive of lightMasters)
     await client.send('Parent', 'more', { props: { INNER_MULTI_DISPATCH: '%LMQ%a' } })
     t.equal(broker.store.tables.light.find('%LMQ%a')?.maxOffset, end + 1)
   })
+
+t.test('a copy that has lost rocketmqMaster names it, and serves once it is set', async t => {
+  const master = await RocketMqMaster.start(t, 'master-4.9.7.tgz')
+  const settings = { storePathRootDir: newDirectory() }
+  const first = await copyOf(t, master.address, settings)
+  await caughtUp(first)
+  await halt(first)
+  const without = await copyOf(t, '', settings)
+  await until(() => without.term.isActive)
+  const client = new TestClient(t, without.address)
+  t.match(await client.send('Fill1', 'x'), { code: 14, remark: /no rocketmqMaster: set it/ })
+  t.notMatch(await attempt('migrate', 'cutover', '-b', without.address), { status: 0 })
+  await halt(without)
+  const again = await copyOf(t, master.address, settings)
+  await caughtUp(again)
+  client.address = again.address
+  t.match(await client.send('Fill1', 'x'), { code: ResponseCode.SUCCESS })
+  await caughtUp(again)
+  t.strictSame(differences(again, master), [])
+})

@@ -16,7 +16,7 @@ export function rejectionReasonOf(
   if (membership === 'waiting' && isSlave)
     return 'this slave serves no clients until it has the log of its master'
   if (copies)
-    return 'this group copies a RocketMQ master, and serves clients once it has replaced that master'
+    return 'this group copies a RocketMQ master, but this member has no rocketmqMaster: set it, and restart the member'
   if (rollsBack) return ROLLED_BACK
   return null
 }
