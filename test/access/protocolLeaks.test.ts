@@ -115,6 +115,7 @@ t.test("one user's sessions and subscriptions leave capacity for other users", a
 
   for (const at of clients.keys()) await teams.mqtt(t, 'alice', { clientId: `many-${at}` })
   t.equal((await teams.mqtt(t, 'alice', lasting('again'))).reasonCode, 0, 'room that is freed')
+  t.equal(await subscribe(jms, 'A', 'again'), 'open')
 })
 
 t.test('a gRPC client keeps its id between two streams', async t => {

@@ -387,6 +387,15 @@ t.test('the remedy ends the rejection, and keeps the stored message', async t =>
     t.match(await client.popped('Long', { group: 'G'.repeat(243) }), [{ body: 'kept' }])
   })
 
+  await t.test('a feature that the kind of a topic lacks', async t => {
+    const client = new PopClient(t, broker.address)
+    const scene = { t, client, T: 'Prices', G: 'G', NEW: 'Plain' }
+    t.match(await mqadmin('updateTopic -c C -t Prices -a +message.type=LITE', env), /^0 /)
+    t.match(await putJob(scene, 1), { remark: /lite parent, which does not support recurring/ })
+    t.match(await mqadmin('updateTopic -c C -t Plain', env), /^0 /)
+    t.match(await putJob({ ...scene, T: 'Plain' }, 1), { code: 0 })
+  })
+
   await t.test('too many retry and dead-letter topics', async t => {
     const client = new PopClient(t, broker.address)
     await client.send('Failing', 'kept')

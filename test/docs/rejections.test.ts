@@ -68,11 +68,10 @@ t.test('each command exists, with its options', async t => {
   t.strictSame(unknown, [])
 })
 
-t.test('each test exists', async t => {
+t.test('each row names a test that exists', async t => {
   const missing = rows
     .flatMap(cells => cells.at(-1)!.split('; '))
     .filter(cell => {
-      if (cell.trim() === 'none') return false
       const [, file = 'broker/rejections', title] = /^ *(?:`(.+?)` )?"(.+)" *$/.exec(cell) ?? []
       const path = file.endsWith('.ts') ? `test/${file}` : `test/${file}.test.ts`
       return title === undefined || !existsSync(path) || !read(path).includes(title)

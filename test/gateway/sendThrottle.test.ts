@@ -43,6 +43,23 @@ t.test("a broker's throttling holds one topic, and waiting messages are bounded"
   t.equal(sends.isFull, true)
 })
 
+t.test('a higher quota lets the waiting messages pass, and ends the rejections', async t => {
+  const clock = new FakeClock()
+  const limits = { sendBytesPerSecond: 1_000 }
+  const sends = new SendThrottle(
+    clock,
+    () => limits,
+    () => 1
+  )
+  const waiting = Array.from({ length: 40 }, () => sends.admit('T', 1, 1e6))
+  clock.advance(1_000)
+  t.equal(sends.isFull, true)
+  limits.sendBytesPerSecond = 1e9
+  for (let second = 0; second < 3; second++) clock.advance(1_000)
+  t.strictSame([sends.isFull, sends.hasWaiting], [false, false])
+  await Promise.all(waiting)
+})
+
 t.test('many flows together get no more than the rate', async t => {
   for (const flows of [1, 10, 5_000]) {
     const rate = new FairRate()

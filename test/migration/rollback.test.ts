@@ -13,7 +13,7 @@ import {
   response
 } from '../../src/protocol/index.ts'
 import type { RaftNode } from '../../src/raft/index.ts'
-import { type Settings, TestClient, until } from '../broker/helpers.ts'
+import { halt, newDirectory, type Settings, TestClient, until } from '../broker/helpers.ts'
 import { LiteClient } from '../broker/liteClient.ts'
 import { Group } from '../broker/threeMembers.ts'
 import { register, seen, startNameServer } from '../namesrv/helpers.ts'
@@ -350,4 +350,22 @@ t.test('a lite topic prevents the rollback until it is deleted', async t => {
   t.match(await rollback(), { status: 0 })
   const late = await client.invoke(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Fill1' })
   t.match(late.remark, /make the change there/, 'a later deletion does not reach RocketMQ')
+})
+
+t.test('a rolled back group without rocketmqMaster rejects what RocketMQ serves', async t => {
+  const storePathRootDir = newDirectory()
+  const { master, broker, client, rollback } = await replaced(t, { storePathRootDir })
+  const first = master.ends.get('Fill1/0')!
+  await client.send('Fill1', 'before')
+  t.match(await rollback(), { status: 0 })
+  await halt(broker)
+  const restarted = await copyOf(t, '', { storePathRootDir })
+  client.address = restarted.address
+  await until(() => restarted.store.raft.ready)
+  t.match(await client.send('Fill1', 'x'), { code: 14, remark: /is rolled back to RocketMQ/ })
+  await halt(restarted)
+  client.address = master.address
+  t.match(await client.send('Fill1', 'after'), { code: ResponseCode.SUCCESS })
+  const bodies = (await client.read('Fill1', 0, first)).map(({ body }) => String(body))
+  t.strictSame(bodies, ['before', 'after'])
 })

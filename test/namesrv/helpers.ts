@@ -42,6 +42,7 @@ export async function startNameServer(
     disk?: Disk
     logger?: Logger
     directory?: string
+    memoryBytes?: number
     auditFiles?: AuditFiles | undefined
   } = {}
 ): Promise<Running> {
@@ -64,6 +65,8 @@ export async function startNameServer(
   const platform = { ...machine, ...enforcing }
   if (options.clock !== undefined) platform.clock = options.clock
   if (options.disk !== undefined) platform.disk = options.disk
+  const { memoryBytes } = options
+  if (memoryBytes !== undefined) platform.host = { ...machine.host, memoryBytes: () => memoryBytes }
   const server = new NameServer(
     config,
     platform,

@@ -135,4 +135,6 @@ t.test('a table that exceeds its memory keeps its entries, and does not grow', a
   t.throws(() => table.put('n', 'other', 'v'), /the KV table is full/)
   await table.put('n', 'k', 'v'.repeat(29_000))
   t.equal(table.get('n', 'k')?.length, 29_000)
+  await table.delete('n', 'k')
+  await t.resolves(table.put('n', 'other', 'v'), 'a deletion ends the rejection')
 })

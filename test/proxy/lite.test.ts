@@ -114,6 +114,8 @@ t.test('lite topics through the proxy', async t => {
     await t.rejects(rejection(plain), /regular group cannot use LITE mode: Plain/)
     const other = settingsOf('L', ClientType.LITE_PUSH_CONSUMER, 'Other')
     await t.rejects(rejection(other), /expected to bind topic P, but actual is Other/)
+    await t.resolves(client('y').settle(settingsOf('Plain', ClientType.SIMPLE_CONSUMER)))
+    await t.resolves(client('z').settle(settingsOf('L', ClientType.LITE_PUSH_CONSUMER)))
   })
 
   t.test('notify a client that another one took over', async t => {

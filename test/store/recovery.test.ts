@@ -5,13 +5,14 @@ import {
   createRealPlatform,
   type Disk,
   type LogFields,
+  MemoryBudget,
   type Platform,
   silentLogger
 } from '../../src/platform/index.ts'
 import type { Command } from '../../src/store/index.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 import { FakeLog } from '../helpers/fakeRaft.ts'
-import { sized } from '../helpers/needs.ts'
+import { sized, thorough } from '../helpers/needs.ts'
 import {
   bodies,
   fingerprint,
@@ -77,6 +78,7 @@ class Life {
   readonly state: MemoryState
   bootId = 'boot-1'
   errors: string[] = []
+  memory: MemoryBudget | null = null
   #opened: Opened | null = null
   #mortal = new Mortal()
 
@@ -97,6 +99,7 @@ class Life {
       ...real,
       disk: this.#mortal.disk(real.disk),
       clock: this.clock,
+      memory: this.memory ?? real.memory,
       host: { ...real.host, bootId: async () => this.bootId }
     }
     const note = (text: string, _fields?: LogFields): void => {
@@ -391,6 +394,31 @@ t.test('a state database that fails stops nothing, and catches up when it works 
   t.strictSame(bodies(await pull(again.store, {})), ['m0', 'm1', 'm2', 'm3', 'm4'])
   t.equal(again.store.counters.appliedEntries, 0)
   await again.store.stop()
+})
+
+t.test('sends are rejected until the indexes are written, and then resume', thorough(), async t => {
+  const life = new Life(t.testdir())
+  life.memory = new MemoryBudget('broker', 2 ** 26)
+  const { store, node } = await life.open()
+  life.state.failing = true
+  const KEYS = Array.from({ length: 500 }, (_, n) => n).join(' ')
+  const append = () => store.append(message('T', 0, 'm', { KEYS }), new Waiter())
+  const commit = (): void => {
+    node.propose(true)
+    node.commit()
+  }
+  let count = 0
+  while (count < 10_000 && append() === null) if (++count % 100 === 0) commit()
+  t.ok(store.isBehind, `after ${count} messages`)
+  life.state.failing = false
+  while (store.isBehind) {
+    life.clock.advance(INTERVAL_MS)
+    await turn()
+  }
+  t.equal(append(), null)
+  commit()
+  t.equal(store.queues.maxOffset('T', 0), count + 1)
+  await store.stop()
 })
 
 t.test('a state database that is late holds back nothing but checkpoints', async t => {

@@ -141,3 +141,25 @@ for (const parts of ['log', 'sorted/log'])
       })
     }
   )
+
+t.test('a member without a bucket serves tiered messages after a restart with one', t =>
+  onCluster(t, {}, async fixture => {
+    const { cluster, follower } = fixture
+    await fixture.send('T', MANY)
+    await fixture.offload()
+    const restart = async (): Promise<void> => {
+      cluster.kill(follower)
+      cluster.start(follower)
+      await fixture.until('it runs', () => cluster.running.has(follower))
+    }
+    const { restore } = t.intercept(cluster.plan, 'history', { value: null })
+    await restart()
+    restore()
+    await t.rejects(pull(fixture.storeOf(follower), {}), /this member has no objectStoreBucket/)
+    t.match(await fixture.conditions(cluster.running.get(follower)!), {
+      objectStoreUnavailable: /no objectStoreBucket/
+    })
+    await restart()
+    t.strictSame(await readAll(await fixture.indexed(follower), 'T'), names('T', 0, MANY))
+  })
+)

@@ -183,3 +183,24 @@ t.test("a larger maxGroups ends an account's rejection", async t => {
   broker.config.update([['maxGroups', '40']])
   t.equal((await join()).code, SUCCESS)
 })
+
+t.test("a larger maxTopics, or a quota, ends an account's rejection", async t => {
+  const broker = await start(t, 512, { ...withUsers, maxTopics: '30' })
+  await grant(broker, 'shop', ['Topic:new*'], ['Pub', 'Create'])
+  const shop = new UserClient(t, broker.address, 'shop')
+  let count = 0
+  const create = (): Promise<RemotingCommand> =>
+    shop.invoke(RequestCode.UPDATE_AND_CREATE_TOPIC, {
+      ...{ topic: `new${count}`, defaultTopic: 'TBW102', readQueueNums: 1, writeQueueNums: 1 },
+      ...{ perm: 6, topicFilterType: 'SINGLE_TAG' }
+    })
+  for (const remedy of [
+    () => broker.config.update([['maxTopics', '40']]),
+    () => broker.quotas.change('shop', () => ({ topics: 30 }))
+  ]) {
+    while ((await create()).code === SUCCESS) count++
+    t.match((await create()).remark, /has used up its share of maxTopics/)
+    await remedy()
+    t.equal((await create()).code, SUCCESS)
+  }
+})

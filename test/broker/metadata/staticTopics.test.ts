@@ -33,7 +33,15 @@ import { thorough } from '../../helpers/needs.ts'
 import { RawPeer } from '../../helpers/rawPeer.ts'
 import { register } from '../../namesrv/helpers.ts'
 import { caughtUp, Pair } from '../cluster/masterAndSlave.ts'
-import { movedPlatform, platform, type StartOptions, TestClient, until } from '../helpers.ts'
+import {
+  eventually,
+  movedPlatform,
+  newDirectory,
+  platform,
+  type StartOptions,
+  TestClient,
+  until
+} from '../helpers.ts'
 
 const GROUP_OFFSET = RequestCode.QUERY_CONSUMER_OFFSET
 
@@ -501,4 +509,27 @@ t.test('a topic that is deleted and made again is an ordinary one', async t => {
   await mqadmin(t, a, 'deleteTopic -c C -t Again')
   await a.topic('Again', 1)
   t.equal(await mappingOf(), undefined)
+})
+
+t.test('sends for a queue that has moved resume when its group is started', async t => {
+  const a = await startCluster(t, 1, { brokerName: 'a', forwardHoldMillis: '100' })
+  const ofB = { brokerName: 'b', namesrvAddr: a.nameServer, storePathRootDir: newDirectory() }
+  const b = await startCluster(t, 1, ofB)
+  await Promise.all([a.settled(), b.settled()])
+  t.testdir()
+  await mqadmin(t, a, 'updateStaticTopic -b a -t Moved -qn 1')
+  await mqadmin(t, a, 'remappingStaticTopic -b b -t Moved')
+  const client = newClient(t, a.leader())
+  await client.send('Moved', 'before')
+  await b.kill(b.leader())
+  t.match(await client.send('Moved', 'x'), { code: 14, remark: /b, which does not respond/ })
+  const { usage, max } = a.leader().limits.all.find(({ name }) => name.startsWith('requests to'))!
+  t.equal(usage.total, 0, 'a failed request no longer counts')
+  const { restore } = t.intercept(usage, 'total', { value: max })
+  t.match((await client.send('Moved', 'x')).remark, 'too many requests to other broker groups')
+  restore()
+  const started = await (await startCluster(t, 1, ofB)).settled()
+  await eventually(async () => (await client.send('Moved', 'after')).code === ResponseCode.SUCCESS)
+  const pulled = await new TestClient(t, started.address).pull('Moved', 0, 0)
+  t.strictSame([...new Set(bodiesOf(pulled))], ['before', 'after'])
 })

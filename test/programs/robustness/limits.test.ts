@@ -347,6 +347,22 @@ t.test(
   }
 )
 
+t.test('with more memory, a name server has the routes that it ignored', async t => {
+  const topics = Object.fromEntries(Array.from({ length: 4_000 }, (_, n) => [`T${n}`, {}]))
+  const directory = t.testdir()
+  const routesWith = async (mib: number): Promise<string[]> => {
+    const { connect, stop } = await startNameServer(t, { directory, memoryBytes: mib * 2 ** 20 })
+    const peer = await connect()
+    await register(peer, { id: 0, addr: 'a:1', topics })
+    const routes = [await seen(peer, 'T0'), await seen(peer, 'T3999')]
+    await stop()
+    return routes
+  }
+  const route = '0=a:1 / perm 6 queues 4'
+  t.strictSame(await routesWith(4), [route, 'code 17'])
+  t.strictSame(await routesWith(64), [route, route])
+})
+
 t.test('a full name server accepts a new broker without the topics that exceed its capacity', t => {
   const table = new RouteTable({ deleteMissingTopics: () => false, topicsMax: 3 })
   t.equal(table.register(registrationOf('wide', ['topic-1', 'topic-2']), null, 0).overLimit, 0)
