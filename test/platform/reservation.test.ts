@@ -60,11 +60,11 @@ t.test('the slow connections of an account leave memory for its others', async t
 t.test('the wait of a connection with unread output closes no other', async t => {
   const share = new MemoryShare(10)
   fill(() => open(share), 20)
-  for (const isPatient of [true, false]) {
-    const memory = Object.assign(open(share), { isPatient })
+  for (const toleratesStalls of [true, false]) {
+    const memory = Object.assign(open(share), { toleratesStalls })
     memory.tryResize(20, FAST)
     void memory.wait()
-    t.equal(share.allocator.isContended(FAST, {}), !isPatient)
+    t.equal(share.allocator.isContended(FAST, {}), !toleratesStalls)
   }
 })
 

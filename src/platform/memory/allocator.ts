@@ -33,7 +33,7 @@ export interface Allocation {
   readonly owner: MemoryOwner
   bytes: number
   /** Whether its wait is no reason to close a stalled connection. */
-  readonly isPatient?: boolean
+  readonly toleratesStalls?: boolean
 }
 
 class PoolState {
@@ -98,7 +98,7 @@ export class MemoryAllocator {
   isContended(pool: MemoryPool, connection: object): boolean {
     const { waiting, held } = this.#stateOf(pool)
     for (const [other, queue] of waiting)
-      if (other !== connection && !held.has(other) && !queue.keys().next().value!.isPatient)
+      if (other !== connection && !held.has(other) && !queue.keys().next().value!.toleratesStalls)
         return true
     return false
   }

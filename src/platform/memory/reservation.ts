@@ -15,8 +15,8 @@ export class MemoryReservation {
   bytes = 0
   /** Size above which `tryResize` fails. */
   bytesMax = Number.POSITIVE_INFINITY
-  /** See `Allocation.isPatient`. */
-  isPatient: boolean = false
+  /** See `Allocation.toleratesStalls`. */
+  toleratesStalls: boolean = false
   readonly #allocator: MemoryAllocator
   readonly #owner: MemoryOwner
   readonly #exemptBytes: number
@@ -59,7 +59,8 @@ export class MemoryReservation {
   /** Returns whether the operation may use so many bytes in total. */
   tryResize(bytes: number, pool: MemoryPool): boolean {
     if (bytes > this.bytesMax || (bytes > this.#exemptBytes && !this.#tryAcquire(bytes, pool))) {
-      this.#denied = { pool, owner: this.#owner, bytes, isPatient: this.isPatient }
+      const { toleratesStalls } = this
+      this.#denied = { pool, owner: this.#owner, bytes, toleratesStalls }
       return false
     }
     this.bytes = bytes

@@ -15,6 +15,6 @@ export function reservationFor(pull: Pull, { shares }: MemoryBudget): MemoryRese
     bufferedBytes < UNRESERVED_BYTES_MAX ||
     bufferedBytes < (output.limitBytes - output.usedBytes) * FAIR_FRACTION
   const memory = new MemoryReservation(deliveries, pull, isExempt ? UNRESERVED_BYTES_MAX : 0)
-  memory.isPatient = !isExempt
+  memory.toleratesStalls = !isExempt
   return memory
 }
