@@ -46,8 +46,8 @@ export async function commandLines(t: Test) {
     updateTopic -c C -t New -r 1 -w 1 -o true; deleteTopic -c C -t New; switchTimerEngine
     updateOrderConf -t Orders -m put -v b:1; updateOrderConf; updateOrderConf -t Orders -m delete
     updateTopicPerm; updateTopicPerm -b ${address} -t TopicTest -p 6; updateSubGroup; clearSkippedMessages
-    protectBacklog; releaseBacklog; protectBacklog -g shipping -e false
     getConsumerConfig; setConsumeMode; cloneGroupOffset; resetOffsetByTime
+    protectBacklog; releaseBacklog; protectBacklog -g shipping -e false
     resetOffsetByTime -g shipping -t Orders -s now -b ${address} -q 0; skipAccumulatedMessage; deleteSubGroup
     consumerProgress; consumerProgress -n ${nameServers}; consumerProgress -g billing -s true
     consumerConnection; consumerStatus; producerConnection; producer; brokerConsumeStats
