@@ -65,7 +65,7 @@ t.test("on a full disk, a send-back holds its queue's offset until it is stored"
   let percent = 100
   Object.defineProperties(full.store.diskUsage, {
     isFull: { get: () => percent > 90, set: () => {} },
-    usedPercent: { get: () => percent, set: () => {} }
+    hasOnlyReserve: { value: false }
   })
   const commit = async (commitOffset: number, topic = 'T') => {
     const fields = { consumerGroup: 'G', topic, queueId: 0, commitOffset }
