@@ -9,10 +9,12 @@ import { A_SEGMENT, Fixture } from '../../tiered/onCluster.ts'
 import { SimCluster } from './cluster.ts'
 import { Faults } from './faults.ts'
 import { SimGroup } from './group.ts'
+import { GroupChecks } from './groupChecks.ts'
+import type { History } from './history.ts'
 import { JobClient, VALUES } from './jobs.ts'
 import { LastingFaults } from './lastingFaults.ts'
 import type { Machine } from './machine.ts'
-import { drawPlan, type FaultKind } from './plan.ts'
+import { drawPlan, type FaultKind, TOPIC } from './plan.ts'
 import { withRetries } from './retry.ts'
 import { runScript } from './scripted.ts'
 import { StateDisk } from './stateDisk.ts'
@@ -62,6 +64,34 @@ t.test('a snapshot for which commits wait needs no sync of the queues', t =>
     await f.until('the majority is lost', () => group.leader() === null)
     group.start(behind)
     await f.until('the group commits again', () => group.leader() !== null)
+  })
+)
+
+// Found by seed 2025070145. A member that offers a snapshot trims after the others.
+t.test('a message that was read is owed to consumers until the last member has trimmed it', t =>
+  onGroup(t, async (group, f) => {
+    const late = f.storeOf(f.follower)
+    const floor = { value: 0, configurable: true }
+    Object.defineProperty(late.raft, 'snapshotFloor', floor)
+    await send(f.store, message(TOPIC, 0, 'first'))
+    await f.send('T', 2 * A_SEGMENT)
+    await f.until('the leader trims', async () => {
+      await f.store.cleanExpired()
+      return f.store.queues.minOffset(TOPIC, 0) > 0
+    })
+    const workload = {
+      readAll: async () => [{ queueId: 0, queueOffset: 0, body: 'first' }],
+      undelivered: (_: History, readable: unknown[]) => readable,
+      describeConsumers: () => ''
+    }
+    const unused = null as never
+    const checks = new GroupChecks(workload as never, { group } as History, unused, unused)
+    const reading = checks.readMessages()
+    await group.scheduler.delay(5_000)
+    t.notOk(checks.counts.has('trimmed after the read'), 'its delivery is awaited')
+    Reflect.deleteProperty(late.raft, 'snapshotFloor')
+    await reading
+    t.ok(checks.counts.has('trimmed after the read'))
   })
 )
 
