@@ -30,7 +30,7 @@ t.test('Update on the cluster reaches neither dangerous settings nor backups', a
   const dangerous = `authenticationEnabled=false aclEnable=true authorizationWhitelist=25
     storePathRootDir=/tmp objectStoreEndpoint=http://a namesrvAddr=a:1 leaderAddress=a:1 listenPort=1
     raftSecretRequired=false initAuthenticationUser={} protectUnconsumedMessages=false
-    maxAnonymousConnections=1`
+    maxAnonymousConnections=1 tieredStoreDiskFullPolicy=DELETE_ANY`
   for (const line of dangerous.split(/\s+/))
     t.equal(await set(tuner, `maxTopics=99\n${line}`), NO_PERMISSION, line)
   t.not(broker.config.values.maxTopics, 99)
@@ -45,6 +45,7 @@ t.test('Update on the cluster reaches neither dangerous settings nor backups', a
   const grouper = new UserClient(t, broker.address, 'grouper')
   t.equal(await alter(grouper, { '+backlog.protected': 'true' }), NO_PERMISSION)
   t.equal(await alter(operator, { '+backlog.protected': 'true' }), SUCCESS)
+  t.equal(await alter(grouper, { '-backlog.protected': 'true' }), NO_PERMISSION)
   t.equal(await alter(grouper, { '+backlog.released.topics': 'T' }), NO_PERMISSION)
   t.equal(await alter(grouper, { '+backlog.protected': 'true', '+priority.factor': '1' }), SUCCESS)
   const member = { op: 'add', id: 'n9', raftAddr: '127.0.0.1:1' }

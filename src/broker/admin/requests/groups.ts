@@ -319,7 +319,7 @@ function groupRejection(
   const changesProtection = [...requested.attributes].some(
     ([change, value]) =>
       [PROTECTED_ATTRIBUTE, RELEASED_ATTRIBUTE].includes(change.slice(1)) &&
-      (present as Record<string, string>)[change.slice(1)] !== value
+      (change.startsWith('-') || (present as Record<string, string>)[change.slice(1)] !== value)
   )
   if (!changesProtection) return null
   return rejectionUnlessSuper(request, caller, broker, 'protect or release a backlog')
