@@ -143,6 +143,18 @@ t.test('with the defaults, a large disk is full only if few bytes are left', asy
   }
 })
 
+t.test('a large disk is no longer full once 6 GiB are free, far above its trim', async t => {
+  const GIB = 2 ** 30
+  const member = new Member()
+  member.totalBytes = 500 * GIB
+  for (const [logGib, expected] of [
+    [497, true],
+    [494.5, true],
+    [493.5, false]
+  ] as const)
+    t.equal((await member.check(logGib * GIB, 0))[2], expected, `${logGib} GiB`)
+})
+
 t.test('nothing is deleted if that cannot help', async t => {
   t.strictSame(await new Member().check(300, 8500), [300, 0, false])
   t.strictSame(await new Member().check(300, 8501), [0, 8501, false])

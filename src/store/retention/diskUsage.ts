@@ -244,7 +244,9 @@ export class DiskUsage implements DiskUsageView {
     // one.
     const isLasting = this.trimTo === 0 ? this.foreignBytes > 0 : this.requiredStart === 0
     const staysLow = isLasting && this.#percent <= fullPercent - this.#stepPercent
-    const isFull = this.#percent > fullPercent || (this.isFull && this.isLowOnSpace && !staysLow)
+    // On a large disk, the log is trimmed long before few bytes are left.
+    const hasRoom = !this.isLowOnSpace || this.#percent <= fullPercent - 5 * this.#stepPercent
+    const isFull = this.#percent > fullPercent || (this.isFull && !hasRoom && !staysLow)
     if (isFull === this.isFull) return
     this.isFull = isFull
     if (isFull)
