@@ -92,7 +92,7 @@ export function settingsActions<S extends object, P extends { cluster: string; b
   function differences(located: P, after: S, translate: Translate): string[] {
     const before = kind.settingsOf(located)
     const changed = (Object.keys(kind.labels) as (keyof S)[])
-      .filter(name => before[name] !== after[name])
+      .filter(name => after[name] !== undefined && before[name] !== after[name])
       .map(
         name =>
           `${located.broker}: ${translate(kind.labels[name])} ${before[name]} → ${after[name]}`

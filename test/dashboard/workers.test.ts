@@ -93,6 +93,8 @@ t.test('a worker with 5 waiting and 3 running jobs, and finished ones between th
     t.equal(await attribute(), 'true')
     await console.post('pauseGroup', { group: 'billing' })
     t.equal(await attribute(), 'true')
+    await console.post('changeGroup', { group: 'billing', place: 'TestCluster', retries: 3 })
+    t.equal(await attribute(), 'true', 'also through a request that omits it')
     t.match(await console.json('/groups/billing'), { places: [{ isProtected: true }] })
     await console.post('changeGroup', {
       group: 'billing',

@@ -50,7 +50,7 @@ const groupFields = z.object({
     z.boolean(),
     'Protected',
     'Full disks reject all sends instead of deleting the backlog of this group'
-  ).default(false)
+  ).optional()
 })
 type Settings = Omit<z.output<typeof groupFields>, 'group' | 'place'>
 
@@ -94,8 +94,9 @@ function updateCommand(
   settings: Settings,
   kept: SubscriptionGroupConfig | undefined
 ): CommandLine {
-  const { isProtected } = settings
   const wasProtected = isProtecting(kept?.attributes.get(PROTECTED_ATTRIBUTE))
+  // A script that does not know the field must not end a protection.
+  const { isProtected = wasProtected } = settings
   return commandLine(groupCommands.updateSubGroup, {
     ...at,
     groupName,
