@@ -32,7 +32,9 @@ function causeOf({ store, config }: Needs): string {
     return 'Unexpired messages may not be deleted: shorten fileReservedTime, or allow it with cleanFileForciblyEnable'
   if (store.raft.ready && store.retention.isPinned)
     return 'Delayed or other pending messages keep the oldest segment. If they fill half of the log (LMQ3002), add disk space, or wait until they are delivered'
-  return isFull
+  if (!isFull) return 'mqadmin raftStatus shows the full disks'
+  // Only the leader knows the backlogs.
+  return store.raft.ready
     ? 'If retention does not free it within seconds, add disk space'
-    : 'mqadmin raftStatus shows the full disks'
+    : 'If this lasts and the leader names no other cause, add disk space'
 }

@@ -2,6 +2,7 @@
 /** What a disk that holds less than `fileReservedTime` of traffic deletes, with default settings. */
 import t from 'tap'
 import { findings } from '../../../src/broker/admin/conditions/index.ts'
+import { fullDiskText } from '../../../src/broker/core/fullDisk.ts'
 import { RequestCode, ResponseCode } from '../../../src/protocol/index.ts'
 import { type SimulatedGroups, withGroups } from '../cluster/exchange/simulatedGroups.ts'
 import { fixtureOf, RESERVED_MS, SEGMENT_BYTES, SMALL } from './retentionFixture.ts'
@@ -88,6 +89,10 @@ t.test(
     t.strictSame(await bodies('T', 'G'), ['owed'])
     const remark = (await pour(1))!.message
     t.match(remark, /The disk is full: 9\d % used, \d+\.\d KiB free\. The protected group G has/)
+    const { diskUsage, tiered, tables, raft } = broker.store
+    const store = { diskUsage, tiered, tables, raft: { ready: false, log: raft.log } }
+    const follower = { store, config: broker.config } as unknown as typeof broker
+    t.match(fullDiskText(follower), 'the leader names', 'a follower refers to the leader')
     await c.run(/mqadmin (releaseBacklog \S+ \S+ \S+ \w+)/.exec(remark)![1]!)
     await c.pause(5_000)
     t.equal(await pour(1), null)
