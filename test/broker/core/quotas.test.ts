@@ -3,6 +3,7 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import t, { type Test } from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'
+import { newGroup } from '../../../src/broker/metadata/groups/index.ts'
 import { newTopic } from '../../../src/broker/metadata/topics/index.ts'
 import {
   LanguageCode,
@@ -417,6 +418,21 @@ t.test("an unprotected backlog does not stop another account's sends", thorough(
   const totalBytes = 24 * KB * KB
   const { broker } = await teamsOnDisk(t, totalBytes, {})
   t.equal(broker.quotas.storage!.rejection(broker.quotas.of('shop')!, 9 * totalBytes, false), null)
+})
+
+t.test("an account's own protected backlog does not stop the others", thorough(), async t => {
+  const { broker, shop, bank } = await teamsOnDisk(t, 24 * KB * KB, {})
+  await shop.put('Orders', 'unread')
+  const group = { ...newGroup('shop'), attributes: { 'backlog.protected': 'true' } }
+  const offsets = [{ group: 'shop', topic: 'Orders', queueId: 0, offset: 0 }]
+  await broker.store.execute({ type: 'putGroup', group })
+  await broker.store.execute({ type: 'setOffsets', offsets })
+  const usage = broker.quotas.of('shop')!
+  const rejection = (bytes: number) => broker.quotas.storage!.rejection(usage, bytes, false)
+  await until(() => rejection(KB ** 3) !== null)
+  await fill(shop, 'Orders', 200 * KB)
+  await until(() => /releaseBacklog -g shop -t Orders/.test(rejection(200 * KB)?.remark ?? ''))
+  await t.resolves(bank.put('Payments', 'another'))
 })
 
 t.test('a flood is rejected before a protected backlog stops all sends', thorough(), async t => {

@@ -93,13 +93,7 @@ export class AccountStorage implements Meter {
     this.topics = new Owners('topics', store, term, clock)
     this.groups = new Owners('groups', store, term, clock)
     this.ledger = new Ledger(store, term, clock)
-    this.#disk = new DiskShare({
-      store,
-      clock,
-      ledger: this.ledger,
-      readerOf: (topic, group) => this.groups.of(group) ?? this.ownerOfTopic(topic) ?? '',
-      quotaOf: account => usageOf(account)?.limits.storedBytes ?? Number.POSITIVE_INFINITY
-    })
+    this.#disk = new DiskShare({ store, clock, ledger: this.ledger })
     term.onEnd(store.setMeter(this))
     term.every(REVIEW_MS, () => {
       this.#groupTopics = null
@@ -116,7 +110,7 @@ export class AccountStorage implements Meter {
 
   /**
    * Returns why the account may not store this many more bytes; null if it may. An `overdraft` may
-   * exceed its quota, but not its share of the disk, which protects other accounts' messages.
+   * exceed its quota, but not its share of the disk, which other accounts need.
    */
   rejection(
     usage: AccountUsage,
@@ -134,7 +128,7 @@ export class AccountStorage implements Meter {
     if (this.#hasShare(usage, bytes, isRetry ? RETRY_SHARE_FACTOR : SHARE_FACTOR)) return null
     return usage.reject(
       'disk',
-      'has used up its share of the disk: the rest is needed for other accounts, because older messages may not be deleted. mqadmin check names the cause'
+      `has used up its share of the disk, and the rest is left for other accounts. ${this.#disk.cause}`
     )
   }
 
@@ -248,7 +242,6 @@ export class AccountStorage implements Meter {
     if (hasWaited && this.#isCounted(original))
       this.ledger.refund(usage.name, getPhysicalOffset(original, 0), original.length)
     this.#add(usage, size + overhead, isHoldingTopic(topic) ? size : 0)
-    this.#disk.recordFirstMessage(usage.name)
     if (!hasWaited && isGroupTopic(this.#realTopicOf(topic, message.properties)))
       this.#slowIfOver(usage, account ? 'copy' : 'retry', size)
   }
