@@ -48,7 +48,7 @@ const verdict = (intactUntil: number, lostFrom: number, isStalled: boolean): Tri
   lostFrom,
   isStalled
 })
-const KEEP = { cleanFileForcibly: false }
+const ANY = { cleanFileForcibly: true }
 
 /** The verdict, whether the disks are full, settings, the log's new start, whether it is blocked. */
 const CASES: [string, TrimVerdict | null, boolean, Partial<TieredSettings>, number, boolean][] = [
@@ -57,9 +57,9 @@ const CASES: [string, TrimVerdict | null, boolean, Partial<TieredSettings>, numb
   ['a full disk waits for a working bucket', verdict(0, NONE, false), true, {}, 0, false],
   ['a full disk does not wait for a stalled one', verdict(0, 100, true), true, {}, 100, false],
   ['nor for a member without a bucket', null, true, {}, 200, false],
-  ['a segment that the bucket has lost may be kept', verdict(0, 0, true), true, KEEP, 0, true],
-  ['it always stays if it can be uploaded', verdict(0, 0, false), true, {}, 0, true],
-  ['otherwise a full disk deletes it', verdict(0, 0, true), true, {}, 100, false]
+  ['a segment that the bucket has lost stays', verdict(0, 0, true), true, {}, 0, true],
+  ['also if forced, while it can be uploaded', verdict(0, 0, false), true, ANY, 0, true],
+  ['otherwise cleanFileForciblyEnable deletes it', verdict(0, 0, true), true, ANY, 100, false]
 ]
 for (const [title, found, isUrgent, settings, start, isBlocked] of CASES)
   t.test(`local deletion: ${title}`, async t => {
@@ -67,7 +67,8 @@ for (const [title, found, isUrgent, settings, start, isBlocked] of CASES)
     retention.blocker = 'of an earlier pass'
     t.equal(await retention.trim(STARTS, isUrgent), start > 0)
     t.strictSame(commands, start > 0 ? [{ type: 'trimPrefix', index: start, position: start }] : [])
-    t.equal(retention.blocker, isBlocked ? 'the bucket has lost objects of the segment at 0' : null)
+    const blocker = retention.blocker?.split(';')[0] ?? null
+    t.equal(blocker, isBlocked ? 'the bucket has lost objects of the segment at 0' : null)
   })
 
 t.test('the end of tiered storage is logged once, when it takes effect', async t => {

@@ -200,7 +200,7 @@ export const storeCodes: LogCodes = {
     summary:
       'The disks are full, and a segment is deleted although its objects in the bucket are lost.',
     remedy:
-      'Restore the objects from a version or copy of the bucket, or the messages are lost. Repair the uploads, or set `cleanFileForciblyEnable=false`.'
+      'Restore the objects from a version or copy of the bucket, or the messages are lost. Repair the uploads, or unset `cleanFileForciblyEnable`.'
   },
   LMQ2036: {
     level: 'warn',

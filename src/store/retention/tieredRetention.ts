@@ -149,8 +149,10 @@ export class TieredRetention {
     // They were verified after their upload, and the alternative is to reject sends.
     if (lostFrom > from) return isStalled ? Math.min(target, lostFrom) : from
     const end = tables.tiered.endOf(tables.tiered.segmentAt(from)!)
-    if (!isStalled || (await this.#obstacle(from, end)) !== null) {
-      this.blocker = `the bucket has lost objects of the segment at ${from}`
+    // Its losses cannot be counted, so only the operator may give it up.
+    const isForced = isStalled && this.#settings.cleanFileForcibly === true
+    if (!isForced || (await this.#obstacle(from, end)) !== null) {
+      this.blocker = `the bucket has lost objects of the segment at ${from}; cleanFileForciblyEnable=true gives it up`
       return from
     }
     logger.error('LMQ2035: Deleting a segment whose objects the bucket has lost', {
