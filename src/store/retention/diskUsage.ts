@@ -245,8 +245,9 @@ export class DiskUsage implements DiskUsageView {
     const isLasting = this.trimTo === 0 ? this.foreignBytes > 0 : this.requiredStart === 0
     const staysLow = isLasting && this.#percent <= fullPercent - this.#stepPercent
     // On a large disk, the log is trimmed long before few bytes are left.
-    const hasRoom = !this.isLowOnSpace || this.#percent <= fullPercent - 5 * this.#stepPercent
-    const isFull = this.#percent > fullPercent || (this.isFull && !hasRoom && !staysLow)
+    const hasEnoughSpace =
+      !this.isLowOnSpace || this.#percent <= fullPercent - 5 * this.#stepPercent
+    const isFull = this.#percent > fullPercent || (this.isFull && !hasEnoughSpace && !staysLow)
     if (isFull === this.isFull) return
     this.isFull = isFull
     if (isFull)
