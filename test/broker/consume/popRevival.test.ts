@@ -89,6 +89,7 @@ class Fixture {
       diskUsage: { hasOnlyReserve: false },
       isBeingDeleted: () => false,
       losses: { report: () => {} },
+      retention: { isPinned: false },
       tables: {
         pops: this.pops,
         compacted: new Set(),

@@ -269,7 +269,7 @@ t.test('half messages and their ends', async t => {
     ])
     const two = [await client.half('Tx', 'U-10'), await client.half('Tx', 'U-11')]
     const third = await client.send('Tx', 'x', { props: { TRAN_MSG: 'true', PGROUP: 'PG' } })
-    t.match(third, { code: ResponseCode.SYSTEM_ERROR, remark: /busy/ })
+    t.match(third, { code: ResponseCode.SYSTEM_ERROR, remark: /too many transactions/ })
     for (const half of two) await client.end(half, ROLLBACK)
     await client.half('Tx', 'U-12')
     t.equal(unresolved(broker), 1, 'there is room again')

@@ -34,6 +34,7 @@ class Fixture {
         delayProgress: () => this.progress,
         values: (capacity: string) => (capacity === 'postponedDelays' ? this.postponed : new Map())
       },
+      retention: { isPinned: false },
       lookups: {
         isDeleted: () => false,
         units: async (_topic: string, _queueId: number, offset: number) =>

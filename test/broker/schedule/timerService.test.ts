@@ -54,6 +54,7 @@ class Fixture {
     const store = {
       counters: { withheld: { cancelled: 0 } },
       losses: { report: () => {} },
+      retention: { isPinned: false },
       isBeingDeleted: () => false,
       tables: createTables(),
       onApplied: (listener: (applied: { timersDueMs: number[] }) => void) => {
