@@ -1,4 +1,4 @@
-/** What Linux knows about a connection, and Node.js does not tell (tcp(7)). */
+/** Reads the state of a connection from Linux, which Node.js does not expose (tcp(7)). */
 import { linuxFunction } from '../process/systemFunction.ts'
 
 const IPPROTO_TCP = 6

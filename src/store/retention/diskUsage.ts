@@ -299,7 +299,7 @@ export class DiskUsage implements DiskUsageView {
     const missingBytes = Math.ceil(usedBytes - newBytes - limitBytes)
     // The disk would be too full even without the log.
     const cannotFreeEnough = missingBytes > logBytes
-    // What has changed during the measurement may be the store's own.
+    // Bytes that were written during the measurement may be the store's own.
     const isNoticeable = newBytes > noiseBytes + Math.abs(after.freeBytes - before.freeBytes)
     this.foreignBytes = cannotFreeEnough ? otherBytes : isNoticeable ? newBytes : 0
     const needsSpace = missingBytes > 0 && !cannotFreeEnough

@@ -1,5 +1,5 @@
 // tier: default
-/** What a disk that holds less than `fileReservedTime` of traffic deletes, with default settings. */
+/** Retention with default settings, on a disk that holds less than `fileReservedTime` of traffic. */
 import t from 'tap'
 import { findings } from '../../../src/broker/admin/conditions/index.ts'
 import { fullDiskText } from '../../../src/broker/core/fullDisk.ts'

@@ -89,7 +89,7 @@ export class StateMemory {
     const capacity = this.capacityBytes
     if (table.bytes < capacity * LARGE_TABLE_FRACTION) return false
     const otherBytes = this.#usedBytes - table.bytes
-    // What it gave up then would go to the others, and its entries could not return.
+    // The others would take the freed memory, and its entries could not return.
     if (otherBytes > capacity * NEARLY_FULL_FRACTION) return false
     // An account may hold half of what the others leave.
     return otherBytes + table.bytes * (table.hasAccounts ? 2 : 1) > capacity * CROWDED_FRACTION

@@ -1,4 +1,4 @@
-/** What a run does to its cluster, and which failures and conditions that explains. */
+/** The events that a run injects, and the failures and conditions that each explains. */
 
 /** For each cause, how long its effects may outlast it, ms. */
 export const AFTERMATH_MS = {

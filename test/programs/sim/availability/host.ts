@@ -11,7 +11,7 @@ export const DISK_BYTES = 4 * 1024 * 1024
 /** Queues of a topic in each broker group. */
 export const QUEUES = 2
 
-/** What the applications need of the model's or the simulation's cluster. */
+/** The parts of the model's or the simulation's cluster that the applications need. */
 export interface Host {
   readonly scheduler: Scheduler
   readonly log: LogRecorder
