@@ -376,11 +376,11 @@ t.test('limits and the check of types follow the settings', async t => {
 })
 
 t.test("a message beyond a proxy's limit is stored when its setting is raised", async t => {
-  const cluster = await startCluster(t, 1, { maxMessageSize: '5000000' })
+  const cluster = await startCluster(t, 1)
   await cluster.settled()
   await cluster.topic('Any', 1)
   const raised = {
-    maxMessageSize: 5_000_000,
+    maxMessageSize: 60_000,
     userPropertyMaxNum: 129,
     maxUserPropertySize: 20_000,
     maxDelayTimeMills: 200_000_000,
@@ -389,13 +389,13 @@ t.test("a message beyond a proxy's limit is stored when its setting is raised", 
   const deliveryTimestamp = { seconds: Math.floor(Date.now() / 1000) + 172_800, nanos: 0 }
   const many = Object.fromEntries(Array.from({ length: 129 }, (_, i) => [`p${i}`, 'x']))
   const cases: readonly [MessageDraft, RegExp][] = [
-    [{ body: Buffer.alloc(4_194_305) }, /the body has 4194305 bytes, limit 4194304/],
+    [{ body: Buffer.alloc(50_001) }, /the body has 50001 bytes, limit 50000/],
     [{ userProperties: many }, /129 properties, limit 128/],
     [{ userProperties: { a: 'x'.repeat(17_000) } }, /17001 bytes, limit 16384/],
     [{ systemProperties: { deliveryTimestamp } }, /must be within 24 hours/],
     [{ systemProperties: { messageGroup: 'g' } }, /current message type not match/]
   ]
-  for (const settings of [{}, raised]) {
+  for (const settings of [{ maxMessageSize: 50_000 }, raised]) {
     const client = new RpcClient((await startProxy(t, cluster.nameServer, settings)).port, 'sender')
     t.teardown(() => client.close())
     for (const [given, error] of cases) {
