@@ -34,7 +34,8 @@ const LONG_POLL = {
 /** Kills the leader's process, and delays its restart. Resolves to the results by their titles. */
 export async function checkCrash(cluster: Cluster): Promise<Record<string, boolean>> {
   const { nodes, admin } = cluster
-  await createInAllGroups(admin, TOPIC, 1)
+  // An ordinary topic leaves a group at once if it cannot elect a leader.
+  await createInAllGroups(admin, TOPIC, 1, { '+message.type': 'FIFO' })
   const [leader, follower] = await cluster.members()
   const address = cluster.address(leader)
   const consumer = connectionTo(address, TIMEOUT_MS)
@@ -50,7 +51,7 @@ export async function checkCrash(cluster: Cluster): Promise<Record<string, boole
   nodes.crash(leader)
   // A plain cluster has no other group to which keys could move.
   const routes = IS_PRODUCTION && {
-    "routes keep a group's queues writable during its election": await staysInRoute(cluster)
+    "routes keep an ordered topic's queues writable during an election": await staysInRoute(cluster)
   }
   nodes.signal(follower, 'SIGCONT')
   await cluster.until('another leader', async () => (await cluster.members())[0] !== leader)
