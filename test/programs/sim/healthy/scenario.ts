@@ -33,6 +33,8 @@ export class HealthyRun implements Scenario {
   readonly #happened: string[] = []
   /** The names of single brokers whose stores are gone. */
   readonly #lostNames: string[] = []
+  /** Whether a single broker has changed its address. */
+  #hasMoved = false
   #protected: Consumer | null = null
 
   constructor(cluster: SimCluster, random: SeededRandom, cut: RunCut) {
@@ -154,7 +156,9 @@ export class HealthyRun implements Scenario {
     await scheduler.delay(random.skewed(100, 10_000))
     await group.start()
     // No send creates a topic that another group has, or whose last route leads nowhere.
-    if (this.#groups.length === 1 && group.members[0] === member && random.chance(0.7)) return
+    // A producer that sends rarely may still have the route from before an earlier move.
+    this.#hasMoved ||= group.members[0] !== member
+    if (this.#groups.length === 1 && !this.#hasMoved && random.chance(0.7)) return
     await scheduler.delay(5 * REGISTER_MS)
     await this.#applications.createTopics(`-b ${addressOf(group.members[0]!)}`)
   }
