@@ -44,7 +44,8 @@ const BACKLOG: readonly Cause[] = ['backlog', 'consumerKilled', 'shortRetention'
 
 /** The causes of conditions that must clear when their cause ends. No run may raise any other. */
 export const CAUSES_OF: Readonly<Record<string, readonly Cause[]>> = {
-  diskFull: ['limit', 'diskFault'],
+  // A member that returns gets the entries that it has missed before it applies their trims.
+  diskFull: ['limit', 'diskFault', 'memberDown'],
   diskFillsUp: ['smallDisk', 'diskFault'],
   otherFilesFillDisk: ['diskFault'],
   diskTooSmall: ['diskFault'],
