@@ -1,10 +1,7 @@
 export { handleProbe } from './admin/probes.ts'
 export { Broker } from './broker.ts'
 export type { ClusterContext } from './cluster/context.ts'
-export type { CopyStatus, MemberQuery, StepResult } from './cluster/copiedMaster.ts'
 export { relayKeysOf } from './cluster/forward/index.ts'
-export * from './cluster/migration.ts'
-export { recordRestore } from './cluster/sites/index.ts'
 export {
   configKeys,
   IMPORTANT_KEYS,
@@ -13,12 +10,19 @@ export {
   type Settings,
   shownValue
 } from './config/index.ts'
-export { storedMessages } from './core/drain.ts'
 export type { Caller, Handler } from './core/handler.ts'
 export type { LeaderTerm } from './core/leaderTerm.ts'
 export { ensureKeys, memberKeyOf } from './core/members/keys.ts'
-export { MigrationValue, type RollbackState, rollbackOf } from './core/migrationState.ts'
+export { userCommands } from './features/accounts/auth/index.ts'
+export { jobCount } from './features/cron/jobTable.ts'
+export { storedMessages } from './features/drain/step.ts'
+export type { CopyStatus, MemberQuery, StepResult } from './features/migration/copiedMaster.ts'
+export * from './features/migration/migration.ts'
+export {
+  MigrationValue,
+  type RollbackState,
+  rollbackOf
+} from './features/migration/migrationState.ts'
+export { recordRestore } from './features/sites/index.ts'
+export { recallHandle } from './features/timers/recallHandle.ts'
 export { type BrokerOptions, openBroker } from './open.ts'
-export { recallHandle } from './produce/validation/recallHandle.ts'
-export { jobCount } from './schedule/cron/jobTable.ts'
-export { userCommands } from './security/auth/index.ts'

@@ -19,13 +19,13 @@ import {
   type WritableStore
 } from '../store/index.ts'
 import { Broker } from './broker.ts'
-import type { OpenMigration } from './cluster/migration.ts'
 import { assertUniqueBrokerName } from './cluster/registration/index.ts'
-import { SiteFile } from './cluster/sites/index.ts'
-import { markAheadOfMaster, openAsMaster, quarantineStore } from './cluster/slaves/index.ts'
 import { type LiveConfig, reportKeys, reportOversized, type Settings } from './config/index.ts'
-import { readKeyFile, Secrets } from './core/secrets/index.ts'
-import { AccessControl } from './security/acl/index.ts'
+import { AccessControl } from './features/accounts/acl/index.ts'
+import { readKeyFile, Secrets } from './features/accounts/secrets/index.ts'
+import type { OpenMigration } from './features/migration/migration.ts'
+import { SiteFile } from './features/sites/index.ts'
+import { markAheadOfMaster, openAsMaster, quarantineStore } from './features/slaves/index.ts'
 
 export interface BrokerOptions {
   /** Timings of the Raft node that differ from the defaults, for tests. */

@@ -1,8 +1,8 @@
 import type { AuditFiles } from '../access/index.ts'
 import type { WritableStore } from '../store/index.ts'
 import type { AdminContext } from './admin/context.ts'
-import type { OpenMigration } from './cluster/migration.ts'
-import type { SiteFile } from './cluster/sites/index.ts'
+import type { OpenMigration } from './features/migration/migration.ts'
+import type { SiteFile } from './features/sites/index.ts'
 
 type Opened = 'secrets' | 'server' | 'client' | 'access' | 'address' | 'storeHost'
 

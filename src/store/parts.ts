@@ -31,16 +31,24 @@ export * from './backup/sortedWindow.ts'
 export * from './backup/verify.ts'
 export { encodeNumber } from './database/tablesCodec.ts'
 export { isEpochOffset } from './epochs/epochs.ts'
+export { feedsLightQueues } from './features/lite/lightQueue.ts'
+export type {
+  StoredSegment,
+  TieredChange,
+  TieredHead,
+  TieredPoint,
+  TieredView
+} from './features/tiered/tiered.ts'
+export type { TrimVerdict, TrimVerifier } from './features/tiered/tieredRetention.ts'
+export type { RequestCounts, TieredHost } from './features/tiered/tieredService.ts'
+export { TIMER_TOPIC } from './features/timers/timers.ts'
 export { topicSeed } from './keyHash.ts'
 export { addKeys, type KeySink } from './keys/keySink.ts'
-export { feedsLightQueues } from './light/lightQueue.ts'
 export { type ConsumeQueue, UNIT_BYTES } from './queues/consumeQueue.ts'
 export { QUEUE_FILE_NAME } from './queues/queueFiles.ts'
 export type { BucketReader } from './read/wholeLog.ts'
 export { scanMessages, visitMessages } from './repair/logScan.ts'
 export { percentOf } from './repair/percent.ts'
-export type { TrimVerdict, TrimVerifier } from './retention/tieredRetention.ts'
-export type { RequestCounts, TieredHost } from './retention/tieredService.ts'
 export {
   belongsToQueue,
   isMarkersTopic,
@@ -53,12 +61,4 @@ export { lockStore } from './storeLock.ts'
 export { POINT_STATE } from './storeOwner.ts'
 export { decodeCommands, encodeCommand } from './tables/commandCodec.ts'
 export { levelDelayMs, SCHEDULE_TOPIC, tagsHash } from './tagsCode.ts'
-export type {
-  StoredSegment,
-  TieredChange,
-  TieredHead,
-  TieredPoint,
-  TieredView
-} from './tiered/tiered.ts'
-export { TIMER_TOPIC } from './timers/timers.ts'
 export { writtenOff, writtenOffBefore } from './values/writtenOff.ts'

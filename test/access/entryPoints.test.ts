@@ -17,7 +17,13 @@ import {
   SENT_FOR,
   type StoredMessage
 } from '../../src/protocol/index.ts'
-import { grant, makeTeams, secretOf, UserClient, withUsers } from '../broker/security/teams.ts'
+import {
+  grant,
+  makeTeams,
+  secretOf,
+  UserClient,
+  withUsers
+} from '../broker/features/accounts/teams.ts'
 import { startCluster, until } from '../client/cluster.ts'
 import { thorough } from '../helpers/needs.ts'
 import { ALL_FAMILIES, actionsOf } from './entryPoints/actions.ts'
@@ -33,7 +39,7 @@ const WAYS: Readonly<Record<string, Way>> = {
 /** The others run only with `--all`. */
 const USUAL = ['grpc', 'mqtt', 'amqp']
 /** Parts that all ways use. */
-const SHARED = ['access/', 'client/', 'broker/core/quotas/', 'broker/security/audit/']
+const SHARED = ['access/', 'client/', 'broker/features/quotas/', 'broker/features/accounts/audit/']
 const SOURCES = readdirSync('src', { recursive: true, encoding: 'utf8' })
   .filter(name => name.endsWith('.ts'))
   .map(name => ({ name, text: readFileSync(`src/${name}`, 'utf8') }))

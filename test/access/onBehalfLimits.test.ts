@@ -21,8 +21,14 @@ import {
 } from '../../src/protocol/index.ts'
 import { CLUSTER } from '../../src/store/index.ts'
 import * as jms from '../amqp/amqpClient.ts'
+import {
+  grant,
+  makeTeams,
+  secretOf,
+  UserClient,
+  withUsers
+} from '../broker/features/accounts/teams.ts'
 import { movedPlatform } from '../broker/helpers.ts'
-import { grant, makeTeams, secretOf, UserClient, withUsers } from '../broker/security/teams.ts'
 import { Collector, startCluster, until } from '../client/cluster.ts'
 import { thorough } from '../helpers/needs.ts'
 import { MqttClient, startGateway as startMqtt } from '../mqtt/mqttClient.ts'

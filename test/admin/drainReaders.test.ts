@@ -14,7 +14,10 @@ import {
   SystemTopic
 } from '../../src/protocol/index.ts'
 import { CLUSTER } from '../../src/store/index.ts'
-import { type SimulatedGroups, withGroups } from '../broker/cluster/exchange/simulatedGroups.ts'
+import {
+  type SimulatedGroups,
+  withGroups
+} from '../broker/features/clusterMetadata/simulatedGroups.ts'
 import { MemoryBucket, SMALL_TIERED_STORE } from '../tiered/memoryBucket.ts'
 
 const DRAIN = 'drainBrokerGroup --routeWait 0 --timeout 10 -b'

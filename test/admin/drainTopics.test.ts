@@ -1,6 +1,6 @@
 // tier: thorough (simulates a cluster for each test)
 import t from 'tap'
-import { storedMessages } from '../../src/broker/core/drain.ts'
+import { storedMessages } from '../../src/broker/features/drain/step.ts'
 import type { Broker } from '../../src/broker/index.ts'
 import { publishQueues } from '../../src/client/cluster/route.ts'
 import { Admin, connect } from '../../src/client/index.ts'
@@ -9,7 +9,7 @@ import {
   ADMIN,
   type SimulatedGroups,
   withGroups
-} from '../broker/cluster/exchange/simulatedGroups.ts'
+} from '../broker/features/clusterMetadata/simulatedGroups.ts'
 
 const DRAIN = 'drainBrokerGroup --routeWait 0 --timeout 40 -b'
 const ROUND = 'drainBrokerGroup --timeout 0 -b a'

@@ -62,8 +62,8 @@ t.test('values are read and written through typed maps', async t => {
 
 t.test('marks are read through the visibility, except by the features that write them', async t => {
   t.strictSame(filesWith(/\b(?:cancelledOf|completedOf)\b/), [
-    'broker/consume/completion/completedMarks.ts',
-    'broker/schedule/cancel/cancelMarks.ts',
+    'broker/features/completion/completedMarks.ts',
+    'broker/features/cancel/cancelMarks.ts',
     'store/index.ts',
     'store/values/marks.ts'
   ])

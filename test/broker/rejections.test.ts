@@ -10,10 +10,10 @@ import {
   ResponseCode
 } from '../../src/protocol/index.ts'
 import { startCluster } from '../client/cluster.ts'
+import { secretOf, UserClient, withUsers } from './features/accounts/teams.ts'
 import { platform } from './helpers.ts'
 import { LiteClient } from './liteClient.ts'
 import { PopClient } from './popClient.ts'
-import { secretOf, UserClient, withUsers } from './security/teams.ts'
 
 const DAY_MS = 86_400_000
 const HALF = { props: { TRAN_MSG: 'true', PGROUP: 'PG' } }

@@ -55,8 +55,8 @@ const tiers = (): Suite[] => [
     name: 'secrets',
     readsTypes: true,
     checks: 'changes each secret of secrets.md under load, and then tries the old one',
-    after: 'src/broker/security, src/platform/tls, src/admin/access',
-    command: 'env TEST_DRILL=1 scripts/test.sh --all test/broker/security/secrets.test.ts',
+    after: 'src/broker/features/accounts, src/platform/tls, src/admin/access',
+    command: 'env TEST_DRILL=1 scripts/test.sh --all test/broker/features/accounts/secrets.test.ts',
     results: 'folder',
     cores: 1,
     steps: [night(2)]
@@ -280,7 +280,7 @@ const FAULTS: Suite[] = [
   {
     name: 'sites',
     checks: 'two sites 50 ms apart: switchover, partition, failover and failback under load',
-    after: 'src/broker/cluster/sites, src/broker/cluster/slaves',
+    after: 'src/broker/features/sites, src/broker/features/slaves',
     command: 'node build/bench/scenarios/sites.js',
     needs: ['root', 'cc'],
     cores: 2,
@@ -363,7 +363,7 @@ const COMPATIBILITY: Suite[] = [
   },
   interop('remoting-acl', '--acl', {
     checks: "RocketMQ's Java client with signed requests",
-    after: 'src/broker/security',
+    after: 'src/broker/features/accounts',
     steps: [night(5)]
   }),
   interop('rocketmq-tests', '--suite', {

@@ -2,9 +2,9 @@
 import t from 'tap'
 import { newTopic } from '../../src/broker/metadata/topics/index.ts'
 import { SystemTopic } from '../../src/protocol/index.ts'
+import { DELETED_NAMES_MAX } from '../../src/store/features/tiered/tiered.ts'
 import type { Command } from '../../src/store/tables/commands.ts'
 import { createTables } from '../../src/store/tables/tables.ts'
-import { DELETED_NAMES_MAX } from '../../src/store/tiered/tiered.ts'
 
 t.test('tiered storage that never expires keeps a limited number of deleted names', async t => {
   const tables = createTables()

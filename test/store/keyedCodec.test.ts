@@ -1,7 +1,7 @@
 // tier: fast
 import t from 'tap'
+import { decodeChange, encodeChange } from '../../src/store/features/keyed/changeCodec.ts'
 import type { KeyedChange, KeyOut } from '../../src/store/index.ts'
-import { decodeChange, encodeChange } from '../../src/store/keyed/changeCodec.ts'
 
 const message = { position: 2 ** 40, queueId: 3, offset: 7, deliveries: 1 }
 const usual: KeyOut = {

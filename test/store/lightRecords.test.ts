@@ -1,7 +1,7 @@
 // tier: fast
 import t from 'tap'
-import type { LightQueue } from '../../src/store/light/lightQueue.ts'
-import { LightTable } from '../../src/store/light/lightTable.ts'
+import type { LightQueue } from '../../src/store/features/lite/lightQueue.ts'
+import { LightTable } from '../../src/store/features/lite/lightTable.ts'
 
 /** Chance that is the same in each run. */
 function* numbers(): Generator<number, never> {

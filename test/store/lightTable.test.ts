@@ -1,8 +1,8 @@
 // tier: fast
 import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
+import { LightTable } from '../../src/store/features/lite/lightTable.ts'
 import type { KeyValueChange } from '../../src/store/index.ts'
-import { LightTable } from '../../src/store/light/lightTable.ts'
 import { MemoryState } from '../../src/testing/memoryState.ts'
 import { thorough } from '../helpers/needs.ts'
 

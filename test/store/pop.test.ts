@@ -1,7 +1,6 @@
 // tier: fast
 import { join } from 'node:path'
 import t from 'tap'
-import type { PopAck, TopicSettings, WritableStore } from '../../src/store/index.ts'
 import {
   decodeAcks,
   decodeChange,
@@ -9,8 +8,9 @@ import {
   encodeAcks,
   encodeChange,
   encodeCheckpointRecord
-} from '../../src/store/pop/popCodec.ts'
-import type { PoppedBatch } from '../../src/store/pop/popTypes.ts'
+} from '../../src/store/features/pop/popCodec.ts'
+import type { PoppedBatch } from '../../src/store/features/pop/popTypes.ts'
+import type { PopAck, TopicSettings, WritableStore } from '../../src/store/index.ts'
 import { message, openFake, openLeader, send } from './helpers.ts'
 
 const topic = (topicName: string): TopicSettings => ({

@@ -1,7 +1,7 @@
 // tier: fast
 import { deepStrictEqual } from 'node:assert'
 import t from 'tap'
-import { bindSendId, RecentSends } from '../../src/store/append/sendIds.ts'
+import { bindSendId, RecentSends } from '../../src/store/features/sendIds/sendIds.ts'
 import { generator } from '../helpers/generator.ts'
 
 t.test('exactly the latest sends are found, in whatever order they were numbered', async t => {

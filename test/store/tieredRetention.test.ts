@@ -2,13 +2,13 @@
 /** The decisions of retention with tiered storage. `test/tiered` checks them on whole groups. */
 import t from 'tap'
 import type { SegmentInfo } from '../../src/raft/index.ts'
-import { holdCommand } from '../../src/store/retention/holds.ts'
 import {
   TieredRetention,
   type TieredRetentionHost,
   type TieredSettings,
   type TrimVerdict
-} from '../../src/store/retention/tieredRetention.ts'
+} from '../../src/store/features/tiered/tieredRetention.ts'
+import { holdCommand } from '../../src/store/retention/holds.ts'
 import { ALL_ACTIVE } from '../../src/store/state/activity.ts'
 import type { Command } from '../../src/store/tables/commands.ts'
 import { createTables } from '../../src/store/tables/tables.ts'

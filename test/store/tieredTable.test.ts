@@ -1,8 +1,8 @@
 // tier: fast
 /** Commands of tiered storage that a newer leader or a trim has overtaken change nothing. */
 import t, { type Test } from 'tap'
+import type { StoredSegment, TieredChange } from '../../src/store/features/tiered/tiered.ts'
 import type { Command } from '../../src/store/index.ts'
-import type { StoredSegment, TieredChange } from '../../src/store/tiered/tiered.ts'
 import { openLeader } from './helpers.ts'
 
 const SEGMENT_BYTES = 1_000_000

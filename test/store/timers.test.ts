@@ -1,11 +1,11 @@
 // tier: fast
 import t from 'tap'
-import { TimerCursor } from '../../src/broker/schedule/timer/timerCursor.ts'
+import { TimerCursor } from '../../src/broker/features/timers/timerCursor.ts'
 import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
 import type { KeyValueChange } from '../../src/store/database/keyValueStore.ts'
 import { openLevelStore } from '../../src/store/database/levelStore.ts'
+import { readTimers, TimerTable } from '../../src/store/features/timers/timers.ts'
 import type { TimerRef, WritableStore } from '../../src/store/index.ts'
-import { readTimers, TimerTable } from '../../src/store/timers/timers.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 import { thorough } from '../helpers/needs.ts'
 import { MemoryState, message, openFake, openLeader, send, Waiter } from './helpers.ts'

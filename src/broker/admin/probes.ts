@@ -1,7 +1,7 @@
 import { pause, type TextResponse } from '../../platform/index.ts'
 import type { ClusterContext } from '../cluster/context.ts'
-import { MetadataExchange } from '../cluster/exchange/index.ts'
 import type { Member } from '../cluster/member.ts'
+import { MetadataExchange } from '../features/clusterMetadata/exchange/index.ts'
 
 interface Probed extends ClusterContext {
   readonly member: Member

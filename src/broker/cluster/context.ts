@@ -1,8 +1,8 @@
 import type { Stalls } from '../../platform/index.ts'
 import type { QuarantinedStore } from '../../protocol/index.ts'
+import type { SecurityContext } from '../features/accounts/context.ts'
+import type { CopiedMaster } from '../features/migration/copiedMaster.ts'
 import type { MetadataContext } from '../metadata/context.ts'
-import type { SecurityContext } from '../security/context.ts'
-import type { CopiedMaster } from './copiedMaster.ts'
 import type { Registration } from './registration/registration.ts'
 
 /** This broker's state in failovers between sites. */

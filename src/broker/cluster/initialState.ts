@@ -1,11 +1,11 @@
 import { backoffMs, pause, reasonOf, settlesWithin } from '../../platform/index.ts'
 import { CLUSTER } from '../../store/index.ts'
-import { JOINING } from '../core/clusterMetadata/index.ts'
 import type { Feature } from '../core/feature.ts'
 import type { LeaderTerm } from '../core/leaderTerm.ts'
 import { ensureKeys } from '../core/members/keys.ts'
+import { MetadataExchange } from '../features/clusterMetadata/exchange/index.ts'
+import { JOINING } from '../features/clusterMetadata/index.ts'
 import type { ClusterContext } from './context.ts'
-import { MetadataExchange } from './exchange/index.ts'
 import type { Member } from './member.ts'
 import { BEGAN_EMPTY } from './registration/formerLogs.ts'
 

@@ -7,16 +7,20 @@ import { freeBrokerId } from '../config/index.ts'
 import type { Feature } from '../core/feature.ts'
 import type { Caller, Handler } from '../core/handler.ts'
 import { LeaderTerm } from '../core/leaderTerm.ts'
-import { isCopying, type RollbackStage, rollbackStage } from '../core/migrationState.ts'
-import { ActingLocks } from '../metadata/locks/actingLocks.ts'
+import type { Migration, OpenMigration } from '../features/migration/migration.ts'
+import {
+  isCopying,
+  type RollbackStage,
+  rollbackStage
+} from '../features/migration/migrationState.ts'
+import type { Sites } from '../features/sites/index.ts'
+import { ActingLocks } from '../features/slaves/actingLocks.ts'
+import { type BufferedOffsets, MasterLink } from '../features/slaves/index.ts'
 import type { ClusterContext } from './context.ts'
 import { AWAITS_USERS, Dispatcher } from './dispatch/index.ts'
 import { Forwarder } from './forward/index.ts'
 import { Handover, type HandoverOutcome } from './handover.ts'
-import type { Migration, OpenMigration } from './migration.ts'
 import { rejectionReasonOf } from './rejectionReason.ts'
-import type { Sites } from './sites/index.ts'
-import { type BufferedOffsets, MasterLink } from './slaves/index.ts'
 
 /** Sends and pulls that are read in place, without the dispatcher. */
 export interface FastPaths {

@@ -1,5 +1,5 @@
 import type { RaftStatus } from '../../raft/index.ts'
-import { ROLLED_BACK } from '../core/migrationState.ts'
+import { ROLLED_BACK } from '../features/migration/migrationState.ts'
 
 /**
  * Returns why a node serves no clients, or null if it does. `copies` means that its group copies a

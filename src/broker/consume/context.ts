@@ -1,6 +1,6 @@
 import type { LeaderTerm } from '../core/leaderTerm.ts'
+import type { DeliveryModes } from '../features/delivery/modes.ts'
 import type { ProduceContext } from '../produce/context.ts'
-import type { DeliveryModes } from './delivery/modes.ts'
 import type { PullHolds } from './pull/holds.ts'
 
 export interface LightUse {

@@ -1,13 +1,13 @@
 import type { CoreContext } from '../core/context.ts'
+import type { ActingLocks } from '../features/slaves/actingLocks.ts'
+import type { FilterCache } from '../features/sqlFilter/index.ts'
+import type { OtherGroups } from '../features/staticTopics/otherGroups.ts'
 // Imported from their files: the index.ts of these folders exports handlers, which need this type.
 import type { ConsumerTable } from './clients/consumers.ts'
 import type { ProducerTable } from './clients/producers.ts'
-import type { FilterCache } from './filter/index.ts'
 import type { ForbiddenReads, GroupService } from './groups/index.ts'
-import type { ActingLocks } from './locks/actingLocks.ts'
 import type { OffsetService } from './offsets/offsetService.ts'
 import type { PendingResets } from './offsets/pendingResets.ts'
-import type { OtherGroups } from './staticTopics/otherGroups.ts'
 import type { TopicService } from './topics/index.ts'
 
 /** Topics, groups, clients and consumer offsets. */

@@ -1,6 +1,6 @@
 import type { Blocks, Clock } from '../../platform/index.ts'
 import type { StoreCounters } from '../counters.ts'
-import type { LightTable } from '../light/lightTable.ts'
+import type { LightTable } from '../features/lite/lightTable.ts'
 import type { StoreEvents } from '../listeners.ts'
 import type { ReadableQueues } from '../read/readableQueues.ts'
 import type { StoreClock } from '../storeClock.ts'

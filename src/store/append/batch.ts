@@ -8,14 +8,19 @@
 import type { Blocks } from '../../platform/index.ts'
 import { putInt32, type SendId } from '../../protocol/index.ts'
 import { ENTRY_HEADER_BYTES, EntryKind, type Proposal } from '../../raft/index.ts'
-import type { LightQueue } from '../light/lightQueue.ts'
+import type { LightQueue } from '../features/lite/lightQueue.ts'
+import {
+  encodeSendIds,
+  SEND_ID_BYTES,
+  SEND_IDS_HEAD_BYTES,
+  type SendPosition
+} from '../features/sendIds/sendIds.ts'
 import { invariant } from '../state/table.ts'
 import type { CommandResult } from '../state/types.ts'
 import type { StoreClock } from '../storeClock.ts'
 import { StoredMessageView, stampCopies, stampMessage } from '../storedMessageView.ts'
 import { FLAG_COMMANDS_TRAILER, TRAILER_LENGTH_BYTES } from '../tables/commandCodec.ts'
 import type { AppendFailure, AppendWaiter, BatchAppendWaiter } from './append.ts'
-import { encodeSendIds, SEND_ID_BYTES, SEND_IDS_HEAD_BYTES, type SendPosition } from './sendIds.ts'
 
 /** A batch is closed when it reaches this size. */
 export const BATCH_BYTES_TARGET = 1024 * 1024

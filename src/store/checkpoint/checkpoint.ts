@@ -21,10 +21,10 @@ import {
   pause,
   type Timer
 } from '../../platform/index.ts'
-import type { CompactedCapture } from '../compacted/compactedTable.ts'
 import type { StoreCounters } from '../counters.ts'
 import type { KeyValueChange, KeyValueStore } from '../database/keyValueStore.ts'
 import { encodeQueue, queueKey } from '../database/tablesCodec.ts'
+import type { CompactedCapture } from '../features/compaction/compactedTable.ts'
 import type { KeyIndex } from '../keys/keyIndex.ts'
 import type { Machine } from '../machine.ts'
 import { type ConsumeQueue, UNIT_BYTES } from '../queues/consumeQueue.ts'

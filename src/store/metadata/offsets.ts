@@ -47,7 +47,7 @@ export interface OffsetTables extends Own, Dispatcher {
 
 export interface Offsets {
   offsets: readonly ConsumerOffset[]
-  /** Ids of the entry's sends (store/append/sendIds.ts). A view of the entry when decoded. */
+  /** Ids of the entry's sends (store/features/sendIds/sendIds.ts). A view of the entry when decoded. */
   sendIds?: Buffer
 }
 

@@ -12,6 +12,18 @@ import {
 } from '../../protocol/index.ts'
 import { ENTRY_HEADER_BYTES, EntryKind, ifDamaged } from '../../raft/index.ts'
 import type { KeyValueStore } from '../database/keyValueStore.ts'
+import { BucketWait, limited } from '../features/tiered/bucketWait.ts'
+import {
+  estimateStoreTime,
+  rangeOfTime,
+  type TimePrecision
+} from '../features/tiered/tieredTimes.ts'
+import {
+  pendingTimers,
+  readTimers,
+  readTimersBefore,
+  type TimerRef
+} from '../features/timers/timers.ts'
 import type { KeyIndex } from '../keys/keyIndex.ts'
 import { decodeUnit, type QueueUnit, UNIT_BYTES, UnitSpan } from '../queues/consumeQueue.ts'
 import type { QueueTable } from '../queues/queueTable.ts'
@@ -23,15 +35,12 @@ import {
   StoredMessageView
 } from '../storedMessageView.ts'
 import type { Tables } from '../tables/tables.ts'
-import { pendingTimers, readTimers, readTimersBefore, type TimerRef } from '../timers/timers.ts'
 import { writtenOffAt } from '../values/writtenOff.ts'
-import { BucketWait, limited } from './bucketWait.ts'
 import { DeliveryPool, LARGE_MESSAGE_BYTES } from './deliveryPools.ts'
 import { hashesOf, KeyCandidates, type KeySelection } from './keyCandidates.ts'
 import { type PullLimits, REPAIR_TIMEOUT_MS } from './pull.ts'
 import { NOT_INDEXED, type ReadableQueue, type ReadableQueues } from './readableQueues.ts'
 import { SingleMessages, type SingleMessagesHost } from './singleMessages.ts'
-import { estimateStoreTime, rangeOfTime, type TimePrecision } from './tieredTimes.ts'
 import type { WholeLog } from './wholeLog.ts'
 
 const MESSAGE_HEAD_BYTES = 40

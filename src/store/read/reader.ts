@@ -6,6 +6,7 @@
 
 import type { MemoryPool } from '../../platform/index.ts'
 import { getQueueOffset, getStoreTimestamp } from '../../protocol/index.ts'
+import { CompactedReader } from '../features/compaction/compactedReader.ts'
 import type { LogRanges } from '../pages/pageReader.ts'
 import type { Arrival } from '../queues/arrival.ts'
 import {
@@ -19,7 +20,6 @@ import { QueueDamagedError } from '../queues/queueFiles.ts'
 import { invariant } from '../state/table.ts'
 import { subjectIn, Visibility } from '../state/visibility.ts'
 import { isMessageAt } from '../storedMessageView.ts'
-import { CompactedReader } from './compactedReader.ts'
 import { DeliveryPool, poolAt } from './deliveryPools.ts'
 import {
   BULK_BYTES_MAX,

@@ -1,9 +1,9 @@
 import type { Blocks, Clock } from '../../platform/index.ts'
 import type { StoreCounters } from '../counters.ts'
+import type { LastMessages } from '../features/compaction/lastMessages.ts'
 import type { ConsumeQueue } from '../queues/consumeQueue.ts'
 import type { Subject } from '../state/visibility.ts'
 import type { StoreTables } from '../tables/tables.ts'
-import type { LastMessages } from './lastMessages.ts'
 import type { ReadableQueue, ReadableQueues } from './readableQueues.ts'
 import type { MessageLog, WholeLog } from './wholeLog.ts'
 

@@ -11,8 +11,13 @@
  */
 import { Mutex, PeriodicTask, partitionPointIn, type Timer } from '../../platform/index.ts'
 import { ifDamaged, NotLeaderError, type RaftStatus, type SegmentInfo } from '../../raft/index.ts'
+import type { CompactedLookups } from '../features/compaction/compactedLookups.ts'
+import {
+  TieredRetention,
+  type TieredRetentionHost,
+  type TieredSettings
+} from '../features/tiered/tieredRetention.ts'
 import type { QueueTable } from '../queues/queueTable.ts'
-import type { CompactedLookups } from '../read/compactedLookups.ts'
 import type { Table } from '../state/table.ts'
 import type { Command } from '../tables/commands.ts'
 import { TABLES } from '../tables/tableList.ts'
@@ -21,11 +26,6 @@ import { BACKLOG_FRACTION, backlogsText, forecastText, NO_BACKLOGS } from './bac
 import { hasProtectedGroups, keepsUnfinished, protectionOf } from './diskPolicy.ts'
 import { DiskUsage, type DiskUsageHost, type DiskUsageSettings } from './diskUsage.ts'
 import { firstHeld } from './holds.ts'
-import {
-  TieredRetention,
-  type TieredRetentionHost,
-  type TieredSettings
-} from './tieredRetention.ts'
 import type { Trimmer } from './trimmer.ts'
 import { lossesOfTrim, type Owed, owedBacklogs, pinnedByPolicy } from './unconsumed.ts'
 

@@ -5,6 +5,7 @@
 import { type Logger, Mutex, PeriodicTask, reasonOf } from '../../platform/index.ts'
 import { ifDamaged, type LostRange, type RaftNode } from '../../raft/index.ts'
 import type { Checkpoints } from '../checkpoint/checkpoint.ts'
+import type { TieredStore } from '../features/tiered/tieredService.ts'
 import { QueueDamagedError } from '../queues/queueFiles.ts'
 import type { QueueTable } from '../queues/queueTable.ts'
 import { NO_BUCKET } from '../read/wholeLog.ts'
@@ -12,7 +13,6 @@ import type { StoreClock } from '../storeClock.ts'
 import type { Command } from '../tables/commands.ts'
 import { putWrittenOff, type WrittenOff, writtenOff, writtenOffAt } from '../values/writtenOff.ts'
 import type { Loss } from './losses.ts'
-import type { TieredStore } from './tieredService.ts'
 import { type CountingHost, lossesOfTrim } from './unconsumed.ts'
 
 const CHECK_MS = 1_000

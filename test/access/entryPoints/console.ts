@@ -8,8 +8,8 @@ import {
   RequestCode
 } from '../../../src/protocol/index.ts'
 import { CLUSTER } from '../../../src/store/index.ts'
+import { UserClient } from '../../broker/features/accounts/teams.ts'
 import { eventually } from '../../broker/helpers.ts'
-import { UserClient } from '../../broker/security/teams.ts'
 import { type Console, openConsole } from '../../dashboard/console.ts'
 import { because } from './actions.ts'
 import { expect, type Fixture, SERVER, type Way, type WayClient } from './way.ts'

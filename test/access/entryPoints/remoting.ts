@@ -7,8 +7,8 @@ import {
   RequestCode,
   ResponseCode
 } from '../../../src/protocol/index.ts'
-import { bodyOf, CODES, fieldsOf } from '../../broker/security/accessRequests.ts'
-import { UserClient } from '../../broker/security/teams.ts'
+import { bodyOf, CODES, fieldsOf } from '../../broker/features/accounts/accessRequests.ts'
+import { UserClient } from '../../broker/features/accounts/teams.ts'
 import { startProxy } from '../../proxy/rpcClient.ts'
 import { ALL_FAMILIES, actionsOf, because, type Family } from './actions.ts'
 import {
@@ -73,7 +73,7 @@ function byRequests(...families: Family[]): Way['causes'] {
 }
 
 export const direct: Way = {
-  sources: ['broker/produce/send/', 'broker/produce/reply/', 'broker/consume/retry/resend.ts'],
+  sources: ['broker/produce/send/', 'broker/features/reply/', 'broker/consume/retry/resend.ts'],
   without: {},
   causes: byRequests(...AT_BROKERS, 'nameServers'),
   cannot: OF_SERVERS,
@@ -98,7 +98,7 @@ interface JobClient extends WayClient {
 }
 
 export const recurring: Way<JobClient> = {
-  sources: ['broker/schedule/cron/'],
+  sources: ['broker/features/cron/'],
   aheadMs: 1_000,
   without: { readBytesPerSecond: 'it only sends', groups: 'it only sends' },
   causes: {
@@ -124,7 +124,7 @@ export const recurring: Way<JobClient> = {
 }
 
 export const steps: Way = {
-  sources: ['broker/consume/completion/'],
+  sources: ['broker/features/completion/'],
   without: { readBytesPerSecond: 'it only sends', groups: 'its group exists' },
   causes: { 'AUTO_CREATE:Topic': createsTopic },
   cannot: because('a step only sends and acknowledges', ALL_FAMILIES),

@@ -2,8 +2,8 @@
 import type { Test } from 'tap'
 import type { AuditFiles } from '../../../src/access/index.ts'
 import type { QuotaKind } from '../../../src/protocol/index.ts'
+import { secretOf } from '../../broker/features/accounts/teams.ts'
 import type { Settings } from '../../broker/helpers.ts'
-import { secretOf } from '../../broker/security/teams.ts'
 import type { Cluster } from '../../client/cluster.ts'
 import type { Family } from './actions.ts'
 

@@ -10,7 +10,7 @@ import {
   SystemTopic
 } from '../../../src/protocol/index.ts'
 import { subjectOf } from '../../../src/store/index.ts'
-import { withGroups } from '../cluster/exchange/simulatedGroups.ts'
+import { withGroups } from '../features/clusterMetadata/simulatedGroups.ts'
 import { fixtureOf, RESERVED_MS, SMALL } from './retentionFixture.ts'
 
 t.test(

@@ -13,8 +13,8 @@ import {
   ResponseCode
 } from '../../../src/protocol/index.ts'
 import { CLUSTER } from '../../../src/store/index.ts'
+import { grant, makeTeams, UserClient, withUsers } from '../features/accounts/teams.ts'
 import { platform, type Settings, serving, startBroker, TestClient, until } from '../helpers.ts'
-import { grant, makeTeams, UserClient, withUsers } from '../security/teams.ts'
 
 const { FLOW_CONTROL, SUCCESS } = ResponseCode
 

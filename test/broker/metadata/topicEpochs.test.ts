@@ -1,13 +1,13 @@
 // tier: thorough (starts many brokers)
 import t, { type Test } from 'tap'
-import type { Broker } from '../../../src/broker/index.ts'
 import {
   definitionOf,
   jobNames,
   putDefinition,
   putTime,
   tickMsOf
-} from '../../../src/broker/schedule/cron/jobTable.ts'
+} from '../../../src/broker/features/cron/jobTable.ts'
+import type { Broker } from '../../../src/broker/index.ts'
 import {
   ConsumeStats,
   MessageSysFlag,

@@ -9,6 +9,7 @@ import {
   SCHEDULED_AT_MS
 } from '../../../src/protocol/index.ts'
 import { CANCELLED } from '../../../src/store/index.ts'
+import { grant, makeTeams, secretOf, withUsers } from '../../broker/features/accounts/teams.ts'
 import {
   halt,
   kill,
@@ -18,7 +19,6 @@ import {
   startBroker,
   TestClient
 } from '../../broker/helpers.ts'
-import { grant, makeTeams, secretOf, withUsers } from '../../broker/security/teams.ts'
 import { Collector, startCluster, until } from '../cluster.ts'
 
 const HOUR_MS = 3_600_000

@@ -3,8 +3,14 @@ import t from 'tap'
 import { connect, RetryLater } from '../../../src/client/index.ts'
 import { silentLogger } from '../../../src/platform/index.ts'
 import { CallReports, RequestCode, ResponseCode, SystemTopic } from '../../../src/protocol/index.ts'
+import {
+  grant,
+  makeTeams,
+  secretOf,
+  UserClient,
+  withUsers
+} from '../../broker/features/accounts/teams.ts'
 import { eventually } from '../../broker/helpers.ts'
-import { grant, makeTeams, secretOf, UserClient, withUsers } from '../../broker/security/teams.ts'
 import { Collector, startCluster } from '../cluster.ts'
 
 t.test('only those who may read a group see why its handlers failed', async t => {

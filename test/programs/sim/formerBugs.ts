@@ -73,12 +73,12 @@ export const FORMER_BUGS: readonly Mutant[] = [
     'true'
   ]),
   undone('P13', 'a job is rescheduled before the warning', 'programs/sim/scenarios', [
-    'broker/schedule/cron/ticker',
+    'broker/features/cron/ticker',
     'if (changes.length > 0)',
     'await this.#work.deliverAll(this.#changeJob, changes); if (changes.length > 0)'
   ]),
   undone('P14', 'a relocated delay keeps the time of a wrong clock', 'programs/sim/scenarios', [
-    'broker/schedule/timer/misdatedTimers',
+    'broker/features/timers/misdatedTimers',
     'if (level < 1 ||',
     'if (true ||'
   ]),
@@ -112,7 +112,7 @@ export const FORMER_BUGS: readonly Mutant[] = [
     'P19',
     'a pop passes on to a lower priority after skipped messages',
     'broker/consume/priority',
-    ['broker/consume/pop/popReader', 'if (isHigherPending)', 'if (false)']
+    ['broker/features/pop/popReader', 'if (isHigherPending)', 'if (false)']
   ),
   undone('P20', 'a disk between the watermarks rejects sends for good', 'store/retention', [
     'store/retention/diskUsage',
@@ -120,7 +120,7 @@ export const FORMER_BUGS: readonly Mutant[] = [
     'false'
   ]),
   undone('P21', 'a delay that began between two corrections is late', 'broker/cluster/clocks', [
-    'broker/schedule/timer/misdatedTimers',
+    'broker/features/timers/misdatedTimers',
     'beganMs <= wallMs + INTAKE_MS',
     'true'
   ]),
@@ -129,13 +129,13 @@ export const FORMER_BUGS: readonly Mutant[] = [
     'a delivered message is recalled after a clock step',
     'broker/schedule/timerService',
     [
-      'broker/schedule/timer/timedDeliveries',
+      'broker/features/timers/timedDeliveries',
       'dueMs <= storeClock.maxStoreTimeMs()',
       'dueMs <= storeClock.wallMs()'
     ]
   ),
   undone('P23', 'a drain switches a route before all groups know', 'admin/drainTopics', [
-    'broker/admin/drain/topics/routes',
+    'broker/features/drain/topics/routes',
     '!each.hasStaleReports && ',
     ''
   ]),

@@ -515,10 +515,10 @@ export const MUTANTS: readonly Mutant[] = [
     'M32',
     'the log is trimmed beyond a half message that is in doubt',
     'test',
-    'store/tiered/trims.js',
+    'store/features/tiered/trims.js',
     "if (position > Math.min(...tables.collect('oldestOnDisk')))",
     'if (position < 0)',
-    { test: 'store/transactions.test.js' }
+    { test: 'store/features/transactions.test.js' }
   ),
   one(
     'M37',
@@ -1021,49 +1021,49 @@ export const MUTANTS: readonly Mutant[] = [
   keyOrder(
     'K1',
     'a key is free while a consumer has it',
-    'broker/consume/keyed/key.js',
+    'broker/features/keyed/key.js',
     'out === undefined || out.given === 0 ? 0 : out.visibleMs',
     '0'
   ),
   keyOrder(
     'K2',
     'the handle of an earlier delivery acknowledges',
-    'broker/consume/keyed/keyRegistry.js',
+    'broker/features/keyed/keyRegistry.js',
     ' || out.popTime !== message.popTime',
     ''
   ),
   keyOrder(
     'K3',
     'a new leader forgets which messages are out',
-    'broker/consume/keyed/keyRegistry.js',
+    'broker/features/keyed/keyRegistry.js',
     'const key = Key.of(name, state);',
     'const key = Key.of(name, { ...state, out: undefined });'
   ),
   keyOrder(
     'K4',
     'a new message is listed before older ones that are not in memory',
-    'broker/consume/keyed/keyRegistry.js',
+    'broker/features/keyed/keyRegistry.js',
     'if (key.isComplete && !this.#list(key, position))',
     'if (!this.#list(key, position))'
   ),
   keyOrder(
     'K5',
     'a key continues in a slice that begins behind its place',
-    'broker/consume/keyed/keyRegistry.js',
+    'broker/features/keyed/keyRegistry.js',
     'key.resume >= from && key.resume <= end',
     'key.resume <= end'
   ),
   keyOrder(
     'K6',
     'a slice goes beyond the unread messages of a queue',
-    'broker/consume/keyed/topicLog.js',
+    'broker/features/keyed/topicLog.js',
     'if (read.length < count)',
     'if (false)'
   ),
   keyOrder(
     'K7',
     'a change applies that does not follow the last one',
-    'store/keyed/keyed.js',
+    'store/features/keyed/keyed.js',
     'if (serial !== (this.find(topic, group)?.serial ?? 0) + 1)',
     'if (false)'
   ),
@@ -1077,35 +1077,35 @@ export const MUTANTS: readonly Mutant[] = [
   keyOrder(
     'K9',
     'a checkpoint keeps the record of a key that is done',
-    'store/keyed/keyed.js',
+    'store/features/keyed/keyed.js',
     'if (exists || isStored)',
     'if (exists)'
   ),
   keyOrder(
     'K10',
     'a rewind leaves the consumer offsets ahead',
-    'broker/consume/keyed/keyReader.js',
+    'broker/features/keyed/keyReader.js',
     'Math.min(offset, this.#offsets.get(queueId) ?? 0)',
     'this.#offsets.get(queueId) ?? 0'
   ),
   keyOrder(
     'K11',
     'a rewound key is free while a consumer has it',
-    'broker/consume/keyed/keyRegistry.js',
+    'broker/features/keyed/keyRegistry.js',
     'key.out?.isVoid === true && unblockAtMs <= nowMs',
     'key.out?.isVoid === true'
   ),
   keyOrder(
     'K12',
     'consumer offsets follow the cursor',
-    'broker/consume/keyed/keyReader.js',
+    'broker/features/keyed/keyReader.js',
     'registry.firstOpenPosition()',
     'registry.cursor'
   ),
   keyOrder(
     'K13',
     'no alarm is set for a key that pauses',
-    'broker/consume/keyed/dispatcher.js',
+    'broker/features/keyed/dispatcher.js',
     'Math.min(graceMs, registry.nextDueMs, reading.readMs)',
     'Math.min(graceMs, reading.readMs)'
   ),
@@ -1194,7 +1194,7 @@ export const MUTANTS: readonly Mutant[] = [
     'R-F11',
     'the epoch does not fence gateways',
     'test',
-    'broker/consume/gateways/changes.js',
+    'broker/features/gateways/changes.js',
     'logEpoch: epochName(store)',
     '',
     { test: 'programs/sim/forks/gateways.test.js' }
@@ -1269,7 +1269,7 @@ export const MUTANTS: readonly Mutant[] = [
     'Q2',
     'no account pays for acknowledgements',
     'test',
-    'broker/consume/pop/inFlight.js',
+    'broker/features/pop/inFlight.js',
     'execute(command, command.acks)',
     'execute(command, [])',
     { test: 'programs/model/charges.test.js' }
@@ -1278,7 +1278,7 @@ export const MUTANTS: readonly Mutant[] = [
     'MF1',
     "a pop skips what another member's filter selects",
     'test',
-    'broker/consume/delivery/recipients.js',
+    'broker/features/delivery/recipients.js',
     'member?.group.filters ?? []',
     '[]',
     { test: 'programs/model/rollouts.test.js' }
@@ -1303,7 +1303,7 @@ export const MUTANTS: readonly Mutant[] = [
     ]
   ),
   needless('A2', 'a recreated broker without accounts waits for its former name', 1, [
-    'broker/cluster/exchange/exchange',
+    'broker/features/clusterMetadata/exchange/exchange',
     'const needsSource = hasAccounts(this.broker);',
     'const needsSource = true;'
   ]),

@@ -2,9 +2,9 @@
 /** Weeks are too short for the size of the heap to level off, but not for these counts. */
 import { Session } from 'node:inspector'
 import t from 'tap'
-import { Key, Worker } from '../../../src/broker/consume/keyed/key.ts'
 import { Histogram } from '../../../src/broker/core/stats/histogram.ts'
 import { StatItem } from '../../../src/broker/core/stats/item.ts'
+import { Key, Worker } from '../../../src/broker/features/keyed/key.ts'
 import { ClientInstance } from '../../../src/client/cluster/instance.ts'
 import { TopicCursor } from '../../../src/store/append/topicCursor.ts'
 import { ConsumeQueue } from '../../../src/store/queues/consumeQueue.ts'

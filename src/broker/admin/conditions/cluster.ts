@@ -1,7 +1,7 @@
 import type { ClusterContext } from '../../cluster/context.ts'
-import { MetadataExchange, type Peer } from '../../cluster/exchange/index.ts'
 import { missingGroups } from '../../cluster/registration/clusterGroups.ts'
-import { Placements } from '../../cluster/registration/placements.ts'
+import { MetadataExchange, type Peer } from '../../features/clusterMetadata/exchange/index.ts'
+import { Placements } from '../../features/clusterMetadata/placements.ts'
 
 /** The conditions that concern the other groups of the cluster. */
 export const clusterConditions = [

@@ -1,9 +1,9 @@
 import { DLQ_PREFIX, popRetryTopics, RETRY_PREFIX, retryTopic } from '../../../protocol/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
-import { type Lag, noLag } from '../../consume/delivery/index.ts'
 import type { Labels, MetricFamilies } from '../../core/families.ts'
 import { groupLabels } from '../../core/families.ts'
 import { Yielder } from '../../core/largeResponses.ts'
+import { type Lag, noLag } from '../../features/delivery/index.ts'
 import { preSubscriptions } from '../../metadata/groups/index.ts'
 
 interface LabelledLag extends Lag {

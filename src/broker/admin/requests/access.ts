@@ -21,10 +21,10 @@ import {
   YamlError
 } from '../../../protocol/index.ts'
 import { CLUSTER } from '../../../store/index.ts'
-import type { MetadataKind } from '../../core/clusterMetadata/index.ts'
 import type { Handle, HandlerResult, Handlers } from '../../core/handler.ts'
-import { type AccessControl, type AclChange, AclError } from '../../security/acl/index.ts'
-import type { SecurityContext } from '../../security/context.ts'
+import { type AccessControl, type AclChange, AclError } from '../../features/accounts/acl/index.ts'
+import type { SecurityContext } from '../../features/accounts/context.ts'
+import type { MetadataKind } from '../../features/clusterMetadata/index.ts'
 import { INVALID_KEEP_OLD, keepOldMsOf } from './keepOld.ts'
 import { success, systemError } from './rejections.ts'
 

@@ -20,12 +20,12 @@ import {
   responseTo,
   type UserInfo
 } from '../../../protocol/index.ts'
-import type { MetadataKind } from '../../core/clusterMetadata/index.ts'
 import { catching } from '../../core/handler.ts'
-import { DEFAULT_QUOTAS } from '../../core/quotas/index.ts'
-import { isBySuper } from '../../security/auth/index.ts'
-import type { SecurityContext } from '../../security/context.ts'
-import { renewMemberKey } from '../../security/rotation/index.ts'
+import { isBySuper } from '../../features/accounts/auth/index.ts'
+import type { SecurityContext } from '../../features/accounts/context.ts'
+import { renewMemberKey } from '../../features/accounts/rotation/index.ts'
+import type { MetadataKind } from '../../features/clusterMetadata/index.ts'
+import { DEFAULT_QUOTAS } from '../../features/quotas/index.ts'
 import { INVALID_KEEP_OLD, keepOldMsOf } from './keepOld.ts'
 import { invalidParameter, success } from './rejections.ts'
 

@@ -16,7 +16,7 @@ import {
   reportWithoutEffect
 } from '../../config/index.ts'
 import type { Handlers } from '../../core/handler.ts'
-import { rejectionUnlessSuper } from '../../security/auth/index.ts'
+import { rejectionUnlessSuper } from '../../features/accounts/auth/index.ts'
 import { invalidParameter, success } from './rejections.ts'
 
 export const settingsAdminHandlers: Handlers<ClusterContext> = {

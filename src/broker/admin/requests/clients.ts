@@ -23,9 +23,9 @@ import {
 import { RemotingError } from '../../../remoting/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Handlers } from '../../core/handler.ts'
+import { messageRejection } from '../../features/accounts/auth/index.ts'
 import type { ClientInfo, Subscription } from '../../metadata/clients/index.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
-import { messageRejection } from '../../security/auth/index.ts'
 import { systemError } from './rejections.ts'
 
 export const clientAdminHandlers: Handlers<MetadataContext> = {

@@ -15,11 +15,16 @@ import {
   SubscriptionGroupWrapper
 } from '../../../protocol/index.ts'
 import { CLUSTER, type GroupSettings, mandatory, POP_MESSAGES_MAX } from '../../../store/index.ts'
-import { gatewayValues } from '../../consume/gateways/quotas.ts'
-import { liteGroupOf } from '../../consume/lite/index.ts'
-import { type Commit, canonicalJson, type MetadataKind } from '../../core/clusterMetadata/index.ts'
 import type { Caller, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import { rejectionUnlessSuper } from '../../features/accounts/auth/index.ts'
+import {
+  type Commit,
+  canonicalJson,
+  type MetadataKind
+} from '../../features/clusterMetadata/index.ts'
+import { gatewayValues } from '../../features/gateways/quotas.ts'
+import { liteGroupOf } from '../../features/lite/index.ts'
 import {
   isDefault,
   newGroup,
@@ -27,7 +32,6 @@ import {
   removePreSubscriptions
 } from '../../metadata/groups/index.ts'
 import { TOPIC_QUEUES_MAX } from '../../metadata/topics/index.ts'
-import { rejectionUnlessSuper } from '../../security/auth/index.ts'
 import type { AdminContext } from '../context.ts'
 import {
   type AttributeRules,

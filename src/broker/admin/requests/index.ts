@@ -1,5 +1,5 @@
-import type { MetadataKind } from '../../core/clusterMetadata/index.ts'
 import type { Handlers } from '../../core/handler.ts'
+import type { MetadataKind } from '../../features/clusterMetadata/index.ts'
 import type { AdminContext } from '../context.ts'
 import { accessAdminHandlers, accountKinds, checkAccess } from './access.ts'
 import { authAdminHandlers, authKinds } from './auth.ts'

@@ -9,8 +9,8 @@ import {
 } from '../../../protocol/index.ts'
 import type { Store, TopicSettings } from '../../../store/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
-import { isStatic } from '../../metadata/staticTopics/index.ts'
-import { jobNames } from '../../schedule/cron/index.ts'
+import { jobNames } from '../../features/cron/index.ts'
+import { isStatic } from '../../features/staticTopics/index.ts'
 
 type Needs = Pick<ConsumeContext, 'store' | 'modes'>
 

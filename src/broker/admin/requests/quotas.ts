@@ -13,7 +13,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import type { Handlers } from '../../core/handler.ts'
-import { type AccountUsage, DEFAULT_QUOTAS, QUOTAS } from '../../core/quotas/index.ts'
+import { type AccountUsage, DEFAULT_QUOTAS, QUOTAS } from '../../features/quotas/index.ts'
 import { invalidParameter, success } from './rejections.ts'
 
 export const quotaAdminHandlers: Handlers = {

@@ -11,7 +11,7 @@ import type { LostRange, MemberStatus, MembershipChange } from '../../../raft/in
 import type { ClusterContext } from '../../cluster/context.ts'
 import { hashReport } from '../../cluster/stateComparison.ts'
 import type { Handlers } from '../../core/handler.ts'
-import { rejectionUnlessSuper } from '../../security/auth/index.ts'
+import { rejectionUnlessSuper } from '../../features/accounts/auth/index.ts'
 import { recordBackup } from '../conditions/index.ts'
 import { writeOff } from '../writeOff.ts'
 import { invalidParameter, success, systemError } from './rejections.ts'

@@ -1,6 +1,6 @@
 import { responseTo } from '../../../protocol/index.ts'
 import type { Handlers } from '../../core/handler.ts'
-import { mappingProblem, mergedMapping } from '../../metadata/staticTopics/index.ts'
+import { mappingProblem, mergedMapping } from '../../features/staticTopics/index.ts'
 import type { AdminContext } from '../context.ts'
 import { changeFailed, invalidParameter } from './rejections.ts'
 import { putTopic, requestedTopic, topicRejection, topicSettingsOf } from './topicSettings.ts'

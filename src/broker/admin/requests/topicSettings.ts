@@ -20,13 +20,13 @@ import {
   topicProblemText
 } from '../../../protocol/index.ts'
 import type { ConsumerOffset, TopicSettings } from '../../../store/index.ts'
-import { Placements } from '../../cluster/registration/placements.ts'
 import { ownRecord } from '../../cluster/registration/storedGroups.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
 import type { Caller } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import { Placements } from '../../features/clusterMetadata/placements.ts'
+import { isStatic, queuesUsed } from '../../features/staticTopics/index.ts'
 import { recordRedelivery } from '../../metadata/groups/index.ts'
-import { isStatic, queuesUsed } from '../../metadata/staticTopics/index.ts'
 import {
   isLiteParent,
   LimitReachedError,

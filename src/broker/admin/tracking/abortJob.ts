@@ -9,11 +9,11 @@ import {
   responseTo
 } from '../../../protocol/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
-import type { MessageState } from '../../consume/delivery/index.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { Caller, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
+import type { MessageState } from '../../features/delivery/index.ts'
 import { isOwnClient } from '../../metadata/clients/clientInfo.ts'
 import type { ClientInfo } from '../../metadata/clients/index.ts'
 import { ABORTED, abortsOf, leasedGroups } from '../../metadata/groups/index.ts'

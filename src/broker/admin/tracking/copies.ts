@@ -17,13 +17,13 @@ import {
 import { NOT_INDEXED, type Store } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import { Yielder } from '../../core/largeResponses.ts'
-import { ownerOfGroupName } from '../../metadata/topics/index.ts'
 import {
   markerName,
   mayHaveMarker,
   newestMarkers,
   relocatedName
-} from '../../produce/jobs/markers.ts'
+} from '../../features/deduplication/markers.ts'
+import { ownerOfGroupName } from '../../metadata/topics/index.ts'
 
 /** Internal topics that contain messages until they are delivered to their real topic. */
 export const STAGING_TOPICS: readonly string[] = [

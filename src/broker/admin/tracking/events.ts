@@ -1,6 +1,6 @@
 import { isHoldingTopic, type MessageCopy, type TrackedEvent } from '../../../protocol/index.ts'
 import type { Store } from '../../../store/index.ts'
-import { markedTimes, recordedFailures } from '../../produce/jobs/traceMarkers.ts'
+import { markedTimes, recordedFailures } from '../../features/deduplication/traceMarkers.ts'
 import type { Copy } from './copies.ts'
 
 /**

@@ -10,10 +10,10 @@ import {
   retryTopic
 } from '../../../protocol/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
-import type { MessageState, Span } from '../../consume/delivery/index.ts'
-import type { ReportService } from '../../consume/workers/index.ts'
 import type { Handlers } from '../../core/handler.ts'
 import { Yielder } from '../../core/largeResponses.ts'
+import type { MessageState, Span } from '../../features/delivery/index.ts'
+import type { ReportService } from '../../features/workers/index.ts'
 import { type Copy, CopyReader } from './copies.ts'
 import { entriesOf, PER_SOURCE_MAX } from './jobSummary.ts'
 import type { PendingIndex } from './pendingIndex.ts'

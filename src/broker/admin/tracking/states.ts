@@ -12,11 +12,11 @@ import {
 } from '../../../protocol/index.ts'
 import { hiddenReason, subjectOf } from '../../../store/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
-import { GroupFilters, isPassed, type MessageState } from '../../consume/delivery/index.ts'
+import { wasCancelled } from '../../features/deduplication/markers.ts'
+import { GroupFilters, isPassed, type MessageState } from '../../features/delivery/index.ts'
+import { SqlFilter } from '../../features/sqlFilter/index.ts'
 import { isTagType, type Subscription, tagSubscription } from '../../metadata/clients/index.ts'
-import { SqlFilter } from '../../metadata/filter/index.ts'
 import { leasedGroups, mayHaveRun, skipOf } from '../../metadata/groups/index.ts'
-import { wasCancelled } from '../../produce/jobs/markers.ts'
 import type { Copy } from './copies.ts'
 
 type Needs = Pick<ConsumeContext, 'store' | 'consumers' | 'modes' | 'filters' | 'term'>

@@ -22,10 +22,10 @@ import {
   TrackedMessage
 } from '../../../protocol/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
-import type { PopService } from '../../consume/delivery/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Handlers } from '../../core/handler.ts'
-import { messageRejection } from '../../security/auth/index.ts'
+import { messageRejection } from '../../features/accounts/auth/index.ts'
+import type { PopService } from '../../features/delivery/index.ts'
 import { type Copy, CopyReader, STAGING_TOPICS } from './copies.ts'
 import { eventsOf } from './events.ts'
 import { stateOf } from './states.ts'

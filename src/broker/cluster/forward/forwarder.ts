@@ -25,8 +25,8 @@ import type { CoreContext } from '../../core/context.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import { isNotLeaderResponse, wrapForwarded } from '../../core/members/mark.ts'
+import { isWritableElsewhere } from '../../features/clusterMetadata/storedPlacements.ts'
 import { offsetWithoutLeader } from '../../metadata/offsets/index.ts'
-import { isWritableElsewhere } from '../registration/storedPlacements.ts'
 
 type Needs = Pick<
   CoreContext,

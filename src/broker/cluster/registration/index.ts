@@ -1,3 +1,3 @@
+export { Placements } from '../../features/clusterMetadata/placements.ts'
 export { assertUniqueBrokerName, listedLeaders } from './ownName.ts'
-export { Placements } from './placements.ts'
 export { Registration } from './registration.ts'

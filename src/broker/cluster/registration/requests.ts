@@ -26,12 +26,12 @@ import {
 } from '../../../protocol/index.ts'
 import { type Store, TOPIC_NAME_BYTES_MAX, type TopicSettings } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
-import { isJoining } from '../../core/clusterMetadata/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { mappingInfoOf } from '../../metadata/staticTopics/mapping.ts'
+import { isJoining } from '../../features/clusterMetadata/index.ts'
+import { otherQueuesOf } from '../../features/clusterMetadata/storedPlacements.ts'
+import { mappingInfoOf } from '../../features/staticTopics/mapping.ts'
 import type { KnownLeader } from './leaderRelay.ts'
 import { otherGroups, STORED_GROUPS } from './storedGroups.ts'
-import { otherQueuesOf } from './storedPlacements.ts'
 
 const LEADER_ID = 0
 /**

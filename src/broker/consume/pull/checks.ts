@@ -12,6 +12,8 @@ import {
   TopicPerm
 } from '../../../protocol/index.ts'
 import type { GroupSettings, MessageFilter } from '../../../store/index.ts'
+import { parseFailed } from '../../features/delivery/checks.ts'
+import { FilterSyntaxError, RetryFilter, SQL92 } from '../../features/sqlFilter/index.ts'
 import {
   type ConsumerGroup,
   differingSubscribers,
@@ -20,11 +22,9 @@ import {
   SubscriptionSyntaxError,
   tagSubscription
 } from '../../metadata/clients/index.ts'
-import { FilterSyntaxError, RetryFilter, SQL92 } from '../../metadata/filter/index.ts'
 import { liteReadProblem } from '../../metadata/groups/index.ts'
 import { badParameterCode } from '../../produce/send/index.ts'
 import type { ConsumeContext } from '../context.ts'
-import { parseFailed } from '../delivery/checks.ts'
 import type { Pull } from './pull.ts'
 import type { QueriedSubscriptions } from './queriedSubscriptions.ts'
 

@@ -1,5 +1,5 @@
 import type { Feature } from '../../core/feature.ts'
-import { isRollingBack } from '../../core/migrationState.ts'
+import { isRollingBack } from '../../features/migration/migrationState.ts'
 import type { ConsumeContext } from '../context.ts'
 import { PullPath } from './pullPath.ts'
 

@@ -8,8 +8,8 @@ import {
 } from '../../../protocol/index.ts'
 import type { Connection, RequestHead } from '../../../remoting/index.ts'
 import type { GroupSettings, MessageFilter } from '../../../store/index.ts'
+import type { QueuePart } from '../../features/staticTopics/queuePart.ts'
 import { PullNumbering } from '../../metadata/offsets/index.ts'
-import type { QueuePart } from '../../metadata/staticTopics/queuePart.ts'
 
 /** One pull while it is handled or held. It copies the fields of the header, which is reused. */
 export class Pull implements RequestHead {

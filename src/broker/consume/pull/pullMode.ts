@@ -12,11 +12,6 @@ import {
   versionName
 } from '../../../protocol/index.ts'
 import type { Yielder } from '../../core/largeResponses.ts'
-import { readsByPop } from '../../metadata/assignment/index.ts'
-import { isOwnClient } from '../../metadata/clients/clientInfo.ts'
-import type { ClientInfo } from '../../metadata/clients/index.ts'
-import { changePrefetched } from '../../metadata/clients/pullers.ts'
-import type { ConsumeContext } from '../context.ts'
 import type {
   BlockingFailure,
   Lag,
@@ -24,9 +19,18 @@ import type {
   QueuePosition,
   Reset,
   Tracked
-} from '../delivery/mode.ts'
-import { QueueProgress, queuePositionOf, storeOffsets } from '../delivery/queueProgress.ts'
-import type { ReportService } from '../workers/index.ts'
+} from '../../features/delivery/mode.ts'
+import {
+  QueueProgress,
+  queuePositionOf,
+  storeOffsets
+} from '../../features/delivery/queueProgress.ts'
+import type { ReportService } from '../../features/workers/index.ts'
+import { readsByPop } from '../../metadata/assignment/index.ts'
+import { isOwnClient } from '../../metadata/clients/clientInfo.ts'
+import type { ClientInfo } from '../../metadata/clients/index.ts'
+import { changePrefetched } from '../../metadata/clients/pullers.ts'
+import type { ConsumeContext } from '../context.ts'
 
 /** Groups that pull. Their connected members keep the offsets, and commit them to the broker. */
 export class PullMode extends QueueProgress {

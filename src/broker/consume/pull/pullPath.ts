@@ -24,18 +24,18 @@ import {
 import type { Connection } from '../../../remoting/index.ts'
 import { type PullResult, PullStatus, REPAIR_TIMEOUT_MS } from '../../../store/index.ts'
 import type { Handle, Handlers } from '../../core/handler.ts'
-import { flowOf, quotaResponse } from '../../core/quotas/index.ts'
-import { isCommitOfMember } from '../../metadata/clients/index.ts'
-import { PullOffsets } from '../../metadata/offsets/index.ts'
+import { FollowerReads } from '../../features/followerReads/followerReads.ts'
+import { flowOf, quotaResponse } from '../../features/quotas/index.ts'
 import {
   isLogical,
   logicalResponse,
   type QueuePart,
   StaticPulls
-} from '../../metadata/staticTopics/index.ts'
+} from '../../features/staticTopics/index.ts'
+import { isCommitOfMember } from '../../metadata/clients/index.ts'
+import { PullOffsets } from '../../metadata/offsets/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { PullChecks } from './checks.ts'
-import { FollowerReads } from './followerReads.ts'
 import { MemberLag } from './lag.ts'
 import { Pull } from './pull.ts'
 import { pullCode } from './pullCode.ts'

@@ -24,8 +24,9 @@ import { type Caller, clientOf } from '../../core/caller.ts'
 import { awaitsDeletion, deletedTopicOf } from '../../core/deletedTopics.ts'
 import type { Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { type AccountUsage, quotaResponse, untilReadable } from '../../core/quotas/index.ts'
 import { withReservation } from '../../core/reserving.ts'
+import { messageRejection } from '../../features/accounts/auth/index.ts'
+import { type AccountUsage, quotaResponse, untilReadable } from '../../features/quotas/index.ts'
 import { abortFailure } from '../../metadata/groups/index.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import {
@@ -34,7 +35,6 @@ import {
   FailedMessages,
   retryDelayLevel
 } from '../../produce/failed/index.ts'
-import { messageRejection } from '../../security/auth/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { loadFailedMessage } from './failedMessage.ts'
 import { RepeatedRequests } from './repeatedRequests.ts'

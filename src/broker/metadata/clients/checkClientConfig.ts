@@ -1,7 +1,7 @@
 import { ResponseCode, response } from '../../../protocol/index.ts'
 import type { Handlers } from '../../core/handler.ts'
+import { FilterSyntaxError, SQL92 } from '../../features/sqlFilter/index.ts'
 import type { MetadataContext } from '../context.ts'
-import { FilterSyntaxError, SQL92 } from '../filter/index.ts'
 import { isTagType } from './subscription.ts'
 
 /**

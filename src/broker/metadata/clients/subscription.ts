@@ -1,5 +1,5 @@
 import { javaHash } from '../../../protocol/index.ts'
-import type { SqlFilter } from '../filter/index.ts'
+import type { SqlFilter } from '../../features/sqlFilter/index.ts'
 
 /** A group's subscription to one topic, parsed once so that a pull only compares numbers. */
 export interface Subscription {

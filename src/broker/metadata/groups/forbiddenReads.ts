@@ -1,8 +1,8 @@
 import { pushTo } from '../../../platform/index.ts'
 import { FLAG_VALUES, type Store, ValueMap } from '../../../store/index.ts'
-import { type MetadataKind, valueKind } from '../../core/clusterMetadata/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import { type MetadataKind, valueKind } from '../../features/clusterMetadata/index.ts'
 
 type Needs = Pick<CoreContext, 'store' | 'clusterMetadata'>
 

@@ -4,9 +4,9 @@ import { CLUSTER, isApplied, NUMBER_VALUES, ValueMap } from '../../../store/inde
 import type { CoreContext } from '../../core/context.ts'
 import { Yielder } from '../../core/largeResponses.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import { liteParentOf } from '../../features/lite/liteReads.ts'
 import type { ConsumerTable } from '../clients/consumers.ts'
 import { isPreSubscribed, preSubscriptions } from './awaitedTopics.ts'
-import { liteParentOf } from './liteReads.ts'
 
 type Needs = Pick<CoreContext, 'store' | 'platform'> & { readonly consumers: ConsumerTable }
 

@@ -1,3 +1,11 @@
+export { liteParentOf, liteReadProblem } from '../../features/lite/liteReads.ts'
+export {
+  keysOf,
+  leasedGroups,
+  mayHaveRun,
+  recordRedelivery,
+  unfinishedOffset
+} from '../../features/pop/leasedGroups.ts'
 export { ABORTED, abortFailure, abortsOf } from './abortedJobs.ts'
 export {
   isPreSubscribed,
@@ -7,14 +15,6 @@ export {
 export { ForbiddenReads } from './forbiddenReads.ts'
 export { GroupActivity } from './groupActivity.ts'
 export { GroupService } from './groupService.ts'
-export {
-  keysOf,
-  leasedGroups,
-  mayHaveRun,
-  recordRedelivery,
-  unfinishedOffset
-} from './leasedGroups.ts'
-export { liteParentOf, liteReadProblem } from './liteReads.ts'
 export {
   ackCommands,
   countSkipped,

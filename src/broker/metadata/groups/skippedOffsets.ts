@@ -18,7 +18,7 @@ import {
   leasedGroups,
   recordRedelivery,
   unfinishedOffset
-} from './leasedGroups.ts'
+} from '../../features/pop/leasedGroups.ts'
 
 /**
  * `beforeStart`: the group began after them. `skipped`: an operator moved its offset past them.

@@ -20,9 +20,9 @@ import {
 import type { CoreContext } from '../../core/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { type FairLimit, hostOf, OWNER_FACTOR, STATE_FULL } from '../../core/limits/index.ts'
-import type { AccountStorage } from '../../core/quotas/index.ts'
-import { isStatic, ownerOfWaiting, ownersOf } from '../staticTopics/mapping.ts'
-import { SendHolds } from './sendHolds.ts'
+import { SendHolds } from '../../features/drain/topics/sendHolds.ts'
+import type { AccountStorage } from '../../features/quotas/index.ts'
+import { isStatic, ownerOfWaiting, ownersOf } from '../../features/staticTopics/mapping.ts'
 import { TopicCreators } from './topicCreators.ts'
 
 type Needs = Pick<CoreContext, 'store' | 'term' | 'config' | 'logger' | 'limits'>

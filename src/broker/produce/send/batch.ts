@@ -19,9 +19,10 @@ import type {
   MessageInput,
   TopicSettings
 } from '../../../store/index.ts'
-import type { AccountUsage } from '../../core/quotas/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
-import type { SentTo } from '../../metadata/staticTopics/index.ts'
+import type { AccountUsage } from '../../features/quotas/index.ts'
+import type { RepeatedSends } from '../../features/sendIds/repeatedSends.ts'
+import type { SentTo } from '../../features/staticTopics/index.ts'
 import type { ProduceContext } from '../context.ts'
 import {
   IN_BATCH,
@@ -31,7 +32,6 @@ import {
 } from '../validation/index.ts'
 import type { Congestion } from './congestion.ts'
 import { hasLowestPriority, liteTopicRejection } from './ownClient.ts'
-import type { RepeatedSends } from './repeatedSends.ts'
 import type { SendResponses } from './responses.ts'
 import { BatchSendWaiter, type SendOutcome, type SendWaiter } from './waiters.ts'
 

@@ -18,7 +18,7 @@ import { clientOf } from '../../core/caller.ts'
 import { EarlierDeadLetters } from '../../core/earlierDeadLetters.ts'
 import type { Caller, Handle, HandlerResult, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { isRollingBack } from '../../core/migrationState.ts'
+import { isRollingBack } from '../../features/migration/migrationState.ts'
 import {
   ForwardDeduplicator,
   forwardedMessageOf,
@@ -27,7 +27,7 @@ import {
   type SentTo,
   type StaticTopic,
   targetOfSend
-} from '../../metadata/staticTopics/index.ts'
+} from '../../features/staticTopics/index.ts'
 import type { ProduceContext } from '../context.ts'
 import { FailedMessages } from '../failed/index.ts'
 import {

@@ -1,7 +1,7 @@
 import type { SendHeader, SendId, SendResponse } from '../../../protocol/index.ts'
 import type { Connection, RequestHead } from '../../../remoting/index.ts'
 import type { AppendFailure, AppendWaiter, BatchAppendWaiter } from '../../../store/index.ts'
-import type { SentTo } from '../../metadata/staticTopics/index.ts'
+import type { SentTo } from '../../features/staticTopics/index.ts'
 
 /** A send may linger for a quarter of its producer's think time, which hardly slows that down. */
 const LINGER_SHIFT = 2

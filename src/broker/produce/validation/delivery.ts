@@ -20,9 +20,13 @@ import {
   storedPropertyOf
 } from '../../../protocol/index.ts'
 import { dropIfHidden, type MessageInput, subjectIn } from '../../../store/index.ts'
-import { forwardIfQueueMoved } from '../../metadata/staticTopics/lateMessages.ts'
+import {
+  cancelledMarker,
+  isReplacedRetry,
+  unreadableError
+} from '../../features/deduplication/markers.ts'
+import { forwardIfQueueMoved } from '../../features/staticTopics/lateMessages.ts'
 import type { ProduceContext } from '../context.ts'
-import { cancelledMarker, isReplacedRetry, unreadableError } from '../jobs/markers.ts'
 import { encodePair } from './propertyScan.ts'
 
 type Needs = Pick<

@@ -17,16 +17,16 @@ import {
 } from '../../../protocol/index.ts'
 import type { MessageInput, TopicSettings } from '../../../store/index.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
-import type { AccountUsage } from '../../core/quotas/index.ts'
+import { destinationRejection } from '../../features/accounts/steering.ts'
+import { CompactionValidator } from '../../features/compaction/compaction.ts'
+import type { AccountUsage } from '../../features/quotas/index.ts'
+import { scheduleTimerMessage } from '../../features/timers/timedSend.ts'
+import { appendHalfPairs, groupOfHalf } from '../../features/transactions/half.ts'
 import { LimitReachedError, PlacementError, queueCount } from '../../metadata/topics/index.ts'
 import type { ProduceContext } from '../context.ts'
-import { appendHalfPairs, groupOfHalf } from '../transaction/half.ts'
-import { CompactionValidator } from './compaction.ts'
 import { typeOf, typeProblem } from './messageType.ts'
 import { encodePair, PropertyScan, pairText } from './propertyScan.ts'
 import { BUSY, FENCED, forbidden, ILLEGAL, type SendRejection, UNUSABLE_KEY } from './rejection.ts'
-import { destinationRejection } from './steering.ts'
-import { scheduleTimerMessage } from './timedSend.ts'
 
 type Needs = Pick<
   ProduceContext,

@@ -1,9 +1,9 @@
 /** The broker's dispatcher and the store's tables, over a simulated log and clock. */
 import { setImmediate as microtasksDone } from 'node:timers/promises'
-import { KeyDispatcher } from '../../../../src/broker/consume/keyed/dispatcher.ts'
-import type { KeyedHost, KeyedLimits } from '../../../../src/broker/consume/keyed/host.ts'
-import type { Operation } from '../../../../src/broker/consume/keyed/operations.ts'
 import { DueQueue } from '../../../../src/broker/core/due/dueQueue.ts'
+import { KeyDispatcher } from '../../../../src/broker/features/keyed/dispatcher.ts'
+import type { KeyedHost, KeyedLimits } from '../../../../src/broker/features/keyed/host.ts'
+import type { Operation } from '../../../../src/broker/features/keyed/operations.ts'
 import { compareText, getPhysicalOffset } from '../../../../src/protocol/index.ts'
 import type { Command, KeyValueChange } from '../../../../src/store/index.ts'
 import { decodeCommands, encodeCommand } from '../../../../src/store/tables/commandCodec.ts'

@@ -1,0 +1,83 @@
+import { createCipheriv, createDecipheriv, createHmac } from 'node:crypto'
+import { type Disk, type Random, reasonOf } from '../../../../platform/index.ts'
+
+/** A key must have at least this many characters; `openssl rand -base64 32` prints 44. */
+const KEY_CHARACTERS_MIN = 32
+const ID_CHARACTERS = 12
+const CIPHER = 'aes-256-gcm'
+const IV_BYTES = 12
+const TAG_BYTES = 16
+/**
+ * Begins an encrypted value, as no JSON, YAML or hexadecimal text does: `@aes1:<key id>:<data>`.
+ */
+const PREFIX = '@aes1:'
+
+/** The content of `secretsKeyPath`. */
+export interface KeyFile {
+  /** By id. The first one is to encrypt; all of them decrypt. */
+  readonly keys: ReadonlyMap<string, Buffer>
+  /** Ids of keys whose secrets the operator has given up. */
+  readonly lost: ReadonlySet<string>
+}
+
+export const NO_KEYS: KeyFile = { keys: new Map(), lost: new Set() }
+
+/** Rejects with an Error that explains the problem without quoting the file. */
+export async function readKeyFile(disk: Disk, path: string): Promise<KeyFile> {
+  if (path === '') return NO_KEYS
+  const invalid = (reason: string): Error => new Error(`secretsKeyPath = ${path}: ${reason}`)
+  const bytes = await disk.readFile(path).catch((error: unknown) => {
+    throw invalid(reasonOf(error))
+  })
+  const keys = new Map<string, Buffer>()
+  const lost = new Set<string>()
+  for (const [at, raw] of String(bytes).split('\n').entries()) {
+    const line = raw.trim()
+    if (line === '' || line.startsWith('#')) continue
+    if (line.startsWith('lost ')) lost.add(line.slice('lost '.length).trim())
+    else if (line.length < KEY_CHARACTERS_MIN)
+      throw invalid(`line ${at + 1} has fewer than ${KEY_CHARACTERS_MIN} characters`)
+    else keys.set(derived(line, 'id').toString('hex').slice(0, ID_CHARACTERS), derived(line, 'key'))
+  }
+  if (keys.size === 0) throw invalid('it has no key; add one with "openssl rand -base64 32"')
+  return { keys, lost }
+}
+
+function derived(line: string, purpose: string): Buffer {
+  return createHmac('sha256', line).update(`ledgermq secrets ${purpose}`).digest()
+}
+
+/** Returns the id of the key that encrypted a stored value; '' if it is not encrypted. */
+export function keyIdOf(stored: string): string {
+  return stored.startsWith(PREFIX) ? stored.slice(PREFIX.length, PREFIX.length + ID_CHARACTERS) : ''
+}
+
+/** The result decrypts only under the same `name`, so that it cannot be moved to another user. */
+export function encrypt(
+  id: string,
+  key: Buffer,
+  name: string,
+  text: string,
+  random: Random
+): string {
+  const iv = random.bytes(IV_BYTES)
+  const cipher = createCipheriv(CIPHER, key, iv).setAAD(Buffer.from(name))
+  const data = Buffer.concat([iv, cipher.update(text, 'utf8'), cipher.final(), cipher.getAuthTag()])
+  return `${PREFIX}${id}:${data.toString('base64')}`
+}
+
+/** Returns undefined if the value was altered, or encrypted under another name. */
+export function decrypt(key: Buffer, name: string, stored: string): string | undefined {
+  const data = Buffer.from(stored.slice(PREFIX.length + ID_CHARACTERS + 1), 'base64')
+  try {
+    const decipher = createDecipheriv(CIPHER, key, data.subarray(0, IV_BYTES), {
+      authTagLength: TAG_BYTES
+    })
+    decipher.setAAD(Buffer.from(name)).setAuthTag(data.subarray(-TAG_BYTES))
+    return String(
+      Buffer.concat([decipher.update(data.subarray(IV_BYTES, -TAG_BYTES)), decipher.final()])
+    )
+  } catch {
+    return undefined
+  }
+}

@@ -1,0 +1,174 @@
+import {
+  popRetryTopic,
+  type RemotingCommand,
+  ResponseCode,
+  response,
+  TopicPerm,
+  WORKER_BATCH_MAX
+} from '../../../protocol/index.ts'
+import { POP_MESSAGES_MAX, TOPIC_NAME_BYTES_MAX, type TopicSettings } from '../../../store/index.ts'
+import type { ConsumeContext } from '../../consume/context.ts'
+import { STATE_FULL } from '../../core/limits/index.ts'
+import {
+  isTagType,
+  SubscriptionSyntaxError,
+  tagSubscription
+} from '../../metadata/clients/index.ts'
+import { liteReadProblem } from '../../metadata/groups/index.ts'
+import { FilterSyntaxError, SQL92 } from '../sqlFilter/index.ts'
+import type { Outcomes } from './mode.ts'
+import type { PopRequest } from './popRequest.ts'
+
+type Needs = Pick<ConsumeContext, 'config' | 'topics' | 'groups' | 'filters'>
+
+interface ReadRequest {
+  readonly group: string
+  readonly topic: string
+  readonly queueId: number
+}
+
+/**
+ * Runs the checks that PEEK, NOTIFICATION and POLLING_INFO also need, in RocketMQ's order. Returns
+ * the topic, or the rejection.
+ */
+export function checkRead(
+  read: ReadRequest,
+  broker: Pick<ConsumeContext, 'config' | 'topics' | 'groups'>,
+  remoteAddress: string,
+  verb = 'peeking'
+): RemotingCommand | TopicSettings {
+  const { config, groups, topics } = broker
+  if ((config.settings.permission & TopicPerm.read) === 0)
+    return response(
+      ResponseCode.NO_PERMISSION,
+      `the broker[${config.settings.publicHost}] ${verb} message is forbidden`
+    )
+  return checkTopic(read, topics.find(read.topic), remoteAddress) ?? checkGroup()
+
+  function checkGroup(): RemotingCommand | TopicSettings {
+    const group = groups.findOrDefault(read.group)
+    if (group === undefined)
+      return response(
+        ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST,
+        `subscription group [${read.group}] does not exist`
+      )
+    if (!group.consumeEnable)
+      return response(ResponseCode.NO_PERMISSION, `subscription group no permission, ${read.group}`)
+    return topics.find(read.topic)!
+  }
+}
+
+function checkTopic(
+  { topic: name, queueId }: ReadRequest,
+  topic: TopicSettings | undefined,
+  remoteAddress: string
+): RemotingCommand | null {
+  if (topic === undefined)
+    return response(ResponseCode.TOPIC_NOT_EXIST, `topic[${name}] not exist, apply first please!`)
+  if ((topic.perm & TopicPerm.read) === 0)
+    return response(ResponseCode.NO_PERMISSION, `the topic[${name}] peeking message is forbidden`)
+  if (queueId >= topic.readQueueNums)
+    return response(
+      ResponseCode.INVALID_PARAMETER,
+      `queueId[${queueId}] is illegal, topic:[${name}] topicConfig.readQueueNums:[${topic.readQueueNums}] consumer:[${remoteAddress}]`
+    )
+  return null
+}
+
+/**
+ * Checks a POP_MESSAGE as RocketMQ's `PopMessageProcessor` does, and sets its filter. Returns the
+ * topic, or the rejection.
+ */
+export function checkPop(pop: PopRequest, broker: Needs): RemotingCommand | TopicSettings {
+  const { config } = broker
+  const host = config.settings.publicHost
+  if (pop.maxMsgNums > POP_MESSAGES_MAX)
+    return response(
+      ResponseCode.INVALID_PARAMETER,
+      `the broker[${host}] pop message's num is greater than ${POP_MESSAGES_MAX}`
+    )
+  const invisible = checkInvisible(pop.invisibleMs, broker)
+  if (invisible !== null) return invisible
+  // A paused group is active too.
+  broker.groups.recordUse(pop.topic, pop.group)
+  const checked = checkRead(pop, broker, pop.connection.remoteAddress, 'pop')
+  if ('code' in checked) return checked
+  if (!broker.groups.memory.admitsTopic(pop.group, pop.topic, checked.readQueueNums))
+    return response(ResponseCode.SYSTEM_ERROR, STATE_FULL)
+  const retryTopic = popRetryTopic(pop.topic, pop.group, config.values.enableRetryTopicV2)
+  if (!pop.order && !pop.leases && Buffer.byteLength(retryTopic) > TOPIC_NAME_BYTES_MAX)
+    return response(
+      ResponseCode.INVALID_PARAMETER,
+      `the name of the retry topic, ${retryTopic}, is longer than ${TOPIC_NAME_BYTES_MAX} bytes: use a shorter group name`
+    )
+  return checkLiteGroup(pop, broker) ?? setFilter(pop, broker) ?? checked
+}
+
+/** Returns why the outcomes in a pop's body are invalid, or null. */
+export function outcomesProblem(pop: PopRequest, { outcomes }: Outcomes): string | null {
+  const jobs = outcomes.reduce((sum, { offsets }) => sum + Math.max(1, offsets.length), 0)
+  if (jobs === 0 || jobs > WORKER_BATCH_MAX)
+    return `outcomes must name 1 to ${WORKER_BATCH_MAX} jobs`
+  // Access control has checked only the topic and group of the header.
+  const other = outcomes.find(
+    ({ topic }) => topic !== pop.topic && !pop.retryTopics.includes(topic)
+  )
+  return other === undefined
+    ? null
+    : `an outcome names a topic that a pop of ${pop.topic} does not read`
+}
+
+/** Rejects a read by which a lite group would bypass its subscriptions. */
+export function checkLiteGroup(
+  { group, topic }: ReadRequest,
+  { groups, topics }: Pick<ConsumeContext, 'topics' | 'groups'>
+): RemotingCommand | null {
+  const problem = liteReadProblem(groups.find(group), topic, topics)
+  return problem === null ? null : response(ResponseCode.NO_PERMISSION, problem)
+}
+
+/** Rejects invisible times beyond RocketMQ's limit, the maximum delay of a timer message. */
+export function checkInvisible(
+  invisibleMs: number,
+  broker: Pick<ConsumeContext, 'config'>
+): RemotingCommand | null {
+  const longestMs = broker.config.values.timerMaxDelaySec * 1_000
+  if (invisibleMs >= 0 && invisibleMs <= longestMs) return null
+  return response(
+    ResponseCode.INVALID_PARAMETER,
+    `invisibleTime[${invisibleMs}] is illegal, it must be from 0 to ${longestMs} ms (timerMaxDelaySec)`
+  )
+}
+
+/** Sets the filter of a pop or notification. Returns the rejection of an invalid one, or null. */
+export function setFilter(
+  pop: PopRequest,
+  broker: Pick<ConsumeContext, 'filters'>
+): RemotingCommand | null {
+  pop.tagHashes = null
+  pop.filter = null
+  if (pop.subscription === null) return null
+  if (!isTagType(pop.expressionType)) {
+    const filter =
+      pop.expressionType === SQL92
+        ? broker.filters.compile(pop.subscription)
+        : new FilterSyntaxError('')
+    if (filter instanceof FilterSyntaxError) return parseFailed()
+    pop.filter = filter
+    return null
+  }
+  try {
+    pop.tagHashes = tagSubscription(pop.topic, pop.subscription, 0).codes
+    return null
+  } catch (error) {
+    if (error instanceof SubscriptionSyntaxError) return parseFailed()
+    throw error
+  }
+}
+
+export function parseFailed(): RemotingCommand {
+  return response(
+    ResponseCode.SUBSCRIPTION_PARSE_FAILED,
+    "parse the consumer's subscription failed"
+  )
+}

@@ -1,0 +1,265 @@
+import { getOrInsert } from '../../../platform/index.ts'
+import { OWN_LANGUAGE } from '../../../protocol/index.ts'
+import type { Connection } from '../../../remoting/index.ts'
+import { jsonValues, QuotaUsage, ValueMap } from '../../../store/index.ts'
+import type { ConsumeContext } from '../../consume/context.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import type { FairLimit } from '../../core/limits/index.ts'
+import { shortName } from '../../core/shortName.ts'
+import {
+  type ClientInfo,
+  charactersOf,
+  isTagType,
+  type Subscription,
+  tagSubscription
+} from '../../metadata/clients/index.ts'
+import { SQL92, SqlFilter } from '../sqlFilter/index.ts'
+import type { PopRequest } from './popRequest.ts'
+import type { GroupFilter, PopMember } from './recipients.ts'
+
+type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'consumers' | 'filters'>
+
+/** By `topic@group@` and the filter's name. */
+const RECORDED = new ValueMap('memberFilters', jsonValues<[type: string, expression: string]>())
+
+const CHECK_MS = 2_000
+/** Time for which a disconnected member still counts, ms. Clients send a heartbeat every 30 s. */
+const RECONNECT_MS = 35_000
+/** The same for the members of former terms, which may first need 30 s to find this leader. */
+const FAILOVER_MS = 65_000
+/** A member, with its part of the maps, takes as much memory as so many characters. */
+const MEMBER_CHARACTERS = 300
+/** A group's only filter needs no admission up to this size: consuming is what frees memory. */
+const EXEMPT_CHARACTERS = 4_000
+/** Maximum number of a group's records that are kept for short-lived members. */
+const RECURRING_MAX = 4
+
+interface Member {
+  readonly filter: GroupFilter
+  /** Null if the entry stands for any member with this filter whose connection is unknown. */
+  readonly connection: Connection | null
+  /** Monotonic time until which it counts without a heartbeat, ms. */
+  untilMs: number
+  /** Whether it long-polls without heartbeats, as RocketMQ's proxy does for many members. */
+  isShared?: boolean
+}
+
+/** The members of one group that pop one topic. */
+interface Readers {
+  readonly topic: string
+  readonly group: string
+  /** By connection id, or else by the filter's name. */
+  readonly members: Map<number | string, Member>
+  /** Their distinct filters. A change replaces the array. */
+  filters: readonly GroupFilter[]
+  /** By name, whether the log has a filter or is about to; null after a write that failed. */
+  readonly recorded: Map<string, true | null>
+  /**
+   * By name, the monotonic time until which a removed record is not removed again, ms. Otherwise
+   * each short-lived member would add two entries to the log.
+   */
+  readonly keptUntilMs: Map<string, number>
+  characters: number
+}
+
+/**
+ * Tracks the filters of the live members of groups that pop, during one leader term. Pops and
+ * heartbeats show them, so a busy member counts too. They are in the log as well: a new leader must
+ * not skip the messages of a member from which it has not heard yet.
+ */
+export class GroupFilters {
+  /** Characters by group. */
+  readonly usage = new QuotaUsage()
+  readonly #broker: Needs
+  readonly #term: LeaderTerm
+  readonly #limit: FairLimit
+  /** By `topic@group`. */
+  readonly #readers = new Map<string, Readers>()
+
+  constructor(broker: Needs, term: LeaderTerm, limit: FairLimit) {
+    this.#broker = broker
+    this.#term = term
+    this.#limit = limit
+    for (const [key, [type, expression]] of RECORDED.entries(broker.store.tables)) {
+      const [topic = '', group = ''] = key.split('@')
+      const readers = this.#readersOf(topic, group)
+      const filter = this.#parse(type, expression)
+      readers.recorded.set(filter.name, true)
+      this.#retain(readers, filter, FAILOVER_MS)
+    }
+    for (const readers of this.#readers.values()) this.#update(readers)
+    term.every(CHECK_MS, () => this.#check())
+    term.onEnd(
+      broker.consumers.onSubscription((group, topic, client, subscription) => {
+        const readers = this.#readers.get(`${topic}@${group}`)
+        // `#check` retains the filter of a member that has lost its connection.
+        if (readers === undefined || client.connection.closed) return
+        readers.members.delete(client.connection.id)
+        if (subscription !== null) this.#subscribe(readers, client, subscription)
+        this.#update(readers)
+      })
+    )
+  }
+
+  /** Returns the filters of the members that pop a topic. */
+  of(topic: string, group: string): readonly GroupFilter[] {
+    return this.#readers.get(`${topic}@${group}`)?.filters ?? []
+  }
+
+  /** Returns the member that sent a notification; null if its filter is unknown. */
+  find(pop: PopRequest): PopMember | null {
+    const { topic, group, connection, worker } = pop
+    const readers = this.#readers.get(`${topic}@${group}`)
+    if (readers === undefined) return null
+    const client = pop.isForwarded ? this.#broker.consumers.findMember(group, worker ?? '') : null
+    const filter =
+      pop.subscription === null
+        ? readers.members.get((client?.connection ?? connection).id)?.filter
+        : filterIn(readers, nameOf(pop.expressionType, pop.subscription))
+    return filter === undefined ? null : { filter, group: readers }
+  }
+
+  /** Records the filter of a checked pop, and returns its member; null if memory is lacking. */
+  record(pop: PopRequest): PopMember | null {
+    const { connection, expressionType, subscription } = pop
+    const readers =
+      this.#readers.get(`${pop.topic}@${pop.group}`) ?? this.#readersOf(pop.topic, pop.group)
+    if (readers.filters.length === 0) this.#update(readers)
+    // The member of a held pop may have left, or changed its filter.
+    if (pop.member !== null) return { filter: pop.member.filter, group: readers }
+    const first = readers.filters[0]
+    const isFirst = first?.expression === subscription && first.expressionType === expressionType
+    // The name of a long expression costs a hash.
+    const name = isFirst ? first!.name : nameOf(expressionType, subscription)
+    // A follower forwards the pops of many members on one connection.
+    const id = pop.isForwarded ? name : connection.id
+    let member = readers.members.get(id)
+    if (member?.filter.name !== name) {
+      const known = filterIn(readers, name)
+      const filter = known ?? this.#parse(expressionType, subscription, pop.account)
+      if (known === undefined && !this.#admits(readers, filter)) return null
+      if (member?.isShared === true) this.#retain(readers, member.filter, RECONNECT_MS)
+      member = { filter, connection: pop.isForwarded ? null : connection, untilMs: 0 }
+      readers.members.set(id, member)
+      this.#update(readers)
+    }
+    const busyMs = pop.isForwarded ? 0 : pop.invisibleMs
+    const endMs = Math.max(pop.arrivedMs, pop.deadlineMs) + busyMs + RECONNECT_MS
+    member.untilMs = Math.max(member.untilMs, endMs)
+    member.isShared =
+      pop.language !== OWN_LANGUAGE && pop.pollMs > 0 && !this.#isRegistered(readers, connection)
+    return { filter: member.filter, group: readers }
+  }
+
+  /** The caller must `#update` new ones. */
+  #readersOf(topic: string, group: string): Readers {
+    return getOrInsert(this.#readers, `${topic}@${group}`, () => {
+      const empty = { members: new Map(), recorded: new Map(), filters: [], characters: 0 }
+      const readers: Readers = { topic, group, keptUntilMs: new Map(), ...empty }
+      const registered = this.#broker.consumers.find(group)
+      for (const { subscription, versions } of registered?.subscribers.get(topic) ?? [])
+        for (const id of versions.keys())
+          this.#subscribe(readers, registered!.members.get(id)!, subscription)
+      return readers
+    })
+  }
+
+  #subscribe(readers: Readers, client: ClientInfo, subscription: Subscription): void {
+    const { connection, account } = client
+    const { expressionType: type, expression, codes } = subscription
+    // The pops of a member with an invalid expression are rejected.
+    if (isTagType(type) ? codes?.size === 0 : subscription.filter === null) return
+    if (subscription.classFilterMode) return
+    const name = nameOf(type, expression)
+    const filter =
+      filterIn(readers, name) ??
+      // Without memory for its filter, the member may need any message.
+      (this.#admits(readers, subscription)
+        ? { ...subscription, name, account }
+        : this.#parse(null, null, account))
+    readers.members.set(connection.id, { filter, connection, untilMs: 0 })
+  }
+
+  #admits({ group, filters }: Readers, filter: Subscription): boolean {
+    const characters = charactersOf([filter])
+    if (filters.length === 0 && characters <= EXEMPT_CHARACTERS) return true
+    return this.#limit.admits(group, characters)
+  }
+
+  /** Takes only expressions that are known to be valid. */
+  #parse(type: string | null, expression: string | null, account?: string): GroupFilter {
+    const own = { name: nameOf(type, expression), account }
+    if (isTagType(type) || !expression) return { ...tagSubscription('', expression, 0), ...own }
+    const compiled = this.#broker.filters.compile(expression)
+    const filter = compiled instanceof SqlFilter ? compiled : null
+    return { ...tagSubscription('', null, 0), expressionType: SQL92, expression, filter, ...own }
+  }
+
+  /** Keeps a filter for members that may still reconnect. */
+  #retain({ members }: Readers, filter: GroupFilter, ms: number): void {
+    const endMs = this.#broker.platform.clock.monotonicMs() + ms
+    const untilMs = Math.max(endMs, members.get(filter.name)?.untilMs ?? 0)
+    members.set(filter.name, { filter, connection: null, untilMs })
+  }
+
+  #isRegistered({ topic, group }: Readers, connection: Connection | null): boolean {
+    return connection !== null && !!this.#broker.consumers.subscribersOf(group, topic, connection)
+  }
+
+  #check(): void {
+    const { store, platform } = this.#broker
+    const nowMs = platform.clock.monotonicMs()
+    for (const [key, readers] of this.#readers) {
+      const { members, topic, group, recorded, keptUntilMs } = readers
+      const exists = store.tables.topics.has(topic) && store.tables.groups.has(group)
+      let hasChanged = [...recorded.values()].includes(null)
+      for (const [name, untilMs] of keptUntilMs)
+        if (!exists || nowMs >= untilMs) hasChanged = keptUntilMs.delete(name)
+      for (const [id, { filter, connection, untilMs }] of members) {
+        if (exists && connection?.closed === true) this.#retain(readers, filter, RECONNECT_MS)
+        else if (exists && (nowMs < untilMs || this.#isRegistered(readers, connection))) continue
+        hasChanged = members.delete(id)
+      }
+      if (hasChanged) this.#update(readers)
+      else if (members.size + recorded.size + keptUntilMs.size === 0) this.#readers.delete(key)
+    }
+  }
+
+  /** Derives the filters from the members. The log gets them before any lease that follows. */
+  #update(readers: Readers): void {
+    const { group, members, recorded, keptUntilMs } = readers
+    const live = new Map(Array.from(members.values(), ({ filter }) => [filter.name, filter]))
+    if (live.size !== readers.filters.length || readers.filters.some(({ name }) => !live.has(name)))
+      readers.filters = [...live.values()]
+    if (readers.characters > 0) this.usage.remove(group, readers.characters)
+    readers.characters = charactersOf(readers.filters) + members.size * MEMBER_CHARACTERS
+    if (readers.characters > 0) this.usage.add(group, readers.characters)
+    for (const [name, filter] of live) if (!recorded.get(name)) this.#write(readers, name, filter)
+    for (const name of recorded.keys()) {
+      if (live.has(name) || keptUntilMs.has(name)) continue
+      this.#write(readers, name, null)
+      if (keptUntilMs.size < RECURRING_MAX)
+        keptUntilMs.set(name, this.#broker.platform.clock.monotonicMs() + RECONNECT_MS)
+    }
+  }
+
+  #write({ topic, group, recorded }: Readers, name: string, filter: GroupFilter | null): void {
+    if (filter === null) recorded.delete(name)
+    else recorded.set(name, true)
+    const key = `${topic}@${group}@${name}`
+    const command = RECORDED.put(key, filter && [filter.expressionType, filter.expression])
+    this.#term
+      .execute(command, { account: filter?.account || undefined, group })
+      // The next check repeats it.
+      .catch(() => this.#readersOf(topic, group).recorded.set(name, null))
+  }
+}
+
+function nameOf(type: string | null, expression: string | null): string {
+  if (!expression || expression === '*') return '*'
+  return shortName(`${isTagType(type) ? 'TAG' : SQL92} ${expression}`)
+}
+
+function filterIn({ filters }: Readers, name: string): GroupFilter | undefined {
+  return filters.find(filter => filter.name === name)
+}

@@ -1,0 +1,86 @@
+import { fieldText, type RemotingCommand } from '../../../protocol/index.ts'
+import type { TopicSettings } from '../../../store/index.ts'
+import type { ConsumeContext } from '../../consume/context.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import { PollQuota } from '../../core/longPolling/index.ts'
+import { checkRead, setFilter } from './checks.ts'
+import { PopHolds } from './holds.ts'
+import { type PopRequest, pollMsOf } from './popRequest.ts'
+import { notificationResponse } from './responses.ts'
+
+/** The pops and notifications that wait for messages. All modes share them. */
+export class PopPolls {
+  readonly #broker: ConsumeContext
+  /**
+   * Monotonic end of each group's polls, in ms. Keyed by its settings, so it is collected with the
+   * group.
+   */
+  readonly #polledUntil = new WeakMap<object, number>()
+  /** Limits the held requests, including those that a mode holds itself. */
+  readonly quota: PollQuota
+  readonly pops: PopHolds
+  readonly notifications: PopHolds
+  /** Runs a held request again, and sends its response. */
+  readonly resume: (pop: PopRequest) => void
+
+  constructor(broker: ConsumeContext, resume: (pop: PopRequest) => void) {
+    const { limits, config, store } = broker
+    this.#broker = broker
+    this.resume = resume
+    this.quota = new PollQuota(
+      limits,
+      'maxPopPollingSize',
+      () => config.values.maxPopPollingSize,
+      broker.platform.memory.shares.connections
+    )
+    this.pops = new PopHolds(broker, this.quota, resume)
+    this.notifications = new PopHolds(broker, this.quota, resume)
+    store.onApplied(({ offsetsBack }) => {
+      for (const { topic, group, queueId } of offsetsBack) {
+        this.pops.arrived(topic, group, queueId)
+        this.notifications.arrived(topic, group, queueId)
+      }
+    })
+  }
+
+  lead(term: LeaderTerm): void {
+    this.notifications.lead(term)
+    this.pops.lead(term)
+  }
+
+  /** Records that the request's group polls. */
+  record(request: RemotingCommand): void {
+    const { store, platform } = this.#broker
+    const group = store.tables.groups.get(fieldText(request, 'consumerGroup') ?? '')
+    if (group === undefined) return
+    const untilMs = platform.clock.monotonicMs() + pollMsOf(request)
+    this.#polledUntil.set(group, Math.max(untilMs, this.#polledUntil.get(group) ?? 0))
+  }
+
+  /** Returns the monotonic end of the group's polls, ms; undefined if it has not polled here. */
+  polledUntil(name: string): number | undefined {
+    const group = this.#broker.store.tables.groups.get(name)
+    return group === undefined ? undefined : this.#polledUntil.get(group)
+  }
+
+  /**
+   * Responds to a NOTIFICATION, or holds it and returns null. `readyMs` returns the log time from
+   * which a pop may find something; infinite if none would.
+   */
+  notify(
+    notification: PopRequest,
+    readyMs: (topic: TopicSettings) => number
+  ): RemotingCommand | null {
+    const { store } = this.#broker
+    this.#broker.groups.recordUse(notification.topic, notification.group)
+    const topic = checkRead(notification, this.#broker, notification.connection.remoteAddress)
+    if ('code' in topic) return topic
+    const rejection = setFilter(notification, this.#broker)
+    if (rejection !== null) return rejection
+    const atMs = readyMs(topic)
+    const isReady = atMs <= store.raft.timeMs()
+    if (isReady || !this.#broker.term.isActive) return notificationResponse(isReady)
+    const held = this.notifications.hold(notification, atMs)
+    return held === 'held' ? null : notificationResponse(false, held === 'full')
+  }
+}

@@ -1,0 +1,252 @@
+import { reasonOf } from '../../../platform/index.ts'
+import {
+  LanguageCode,
+  type RemotingCommand,
+  RequestCode,
+  type RequestOf,
+  ResponseCode,
+  type ResponseTexts,
+  response
+} from '../../../protocol/index.ts'
+import { NotLeaderError } from '../../../raft/index.ts'
+import { QuotaUsage } from '../../../store/index.ts'
+import type { ConsumeContext } from '../../consume/context.ts'
+import { type Caller, clientOf } from '../../core/caller.ts'
+import type { Feature } from '../../core/feature.ts'
+import type { Handlers } from '../../core/handler.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import { type FairLimit, STATE_FULL } from '../../core/limits/index.ts'
+import { leasedGroups } from '../../metadata/groups/index.ts'
+import { flowOf, untilReadable } from '../quotas/index.ts'
+import { ackHandlers } from './acks.ts'
+import { changeInvisibleTime } from './changeInvisible.ts'
+import { outcomesProblem } from './checks.ts'
+import { Gateways } from './gateways.ts'
+import { GroupFilters } from './groupFilters.ts'
+import type { Outcomes } from './mode.ts'
+import { peekMessage, pollingInfo } from './peek.ts'
+import { PopPolls } from './polls.ts'
+import { type PollRequest, PopRequest, pollMsOf, requirePopFields } from './popRequest.ts'
+import { emptyResponse } from './responses.ts'
+import { RetryLimits } from './retryLimits.ts'
+
+/** Time after the end of its last poll for which a group counts as popping, ms. */
+const POPPING_MS = 10_000
+/** Time for which a pop that does not poll may wait for memory, ms. Clients allow 3 s or more. */
+const MEMORY_WAIT_MS = 2_000
+
+/**
+ * Handles the requests of POP (5.x), which delivers individual messages to any member of a group
+ * and redelivers them if they are not acknowledged in time. Each request is routed to its
+ * `DeliveryMode`.
+ */
+export class PopService implements Feature<ConsumeContext> {
+  readonly #broker: ConsumeContext
+  /** Running pops by group. */
+  readonly #running = new QuotaUsage()
+  readonly #retryLimits: RetryLimits
+  readonly #filterLimit: FairLimit
+  #filterUsage = new QuotaUsage()
+  readonly polls: PopPolls
+  /** Gateways that have messages in flight. */
+  readonly gateways: Gateways
+
+  constructor(broker: ConsumeContext) {
+    this.#broker = broker
+    this.#retryLimits = new RetryLimits(broker)
+    this.#filterLimit = broker.limits.add({
+      name: 'filters of members that pop',
+      memory: { unitBytes: 2, isForConsumers: true },
+      ownedBy: 'group',
+      usage: () => this.#filterUsage
+    })
+    this.polls = new PopPolls(broker, pop => this.#resume(pop))
+    this.gateways = new Gateways(broker, gateway => {
+      for (const mode of broker.modes.all) mode.gatewayLeases?.release(gateway)
+    })
+  }
+
+  handlers(): Handlers<ConsumeContext> {
+    const pop = {
+      heldMs: pollMsOf,
+      handle: (request: PollRequest, caller: Caller) => this.#take(this.#parse(request, caller))
+    }
+    return {
+      POP_MESSAGE: {
+        ...pop,
+        handle: (request, caller) =>
+          request.body?.length
+            ? this.#endAndTake(this.#parse(request, caller), request.decodeBody())
+            : pop.handle(request, caller)
+      },
+      POP_LITE_MESSAGE: pop,
+      NOTIFICATION: {
+        ...pop,
+        handle: (request, caller) => this.#notify(this.#parse(request, caller))
+      },
+      ...ackHandlers,
+      ...changeInvisibleTime,
+      ...peekMessage,
+      ...pollingInfo(this.polls.pops)
+    }
+  }
+
+  lead(term: LeaderTerm): void {
+    this.polls.lead(term)
+    this.#filterUsage = term.hold(new GroupFilters(this.#broker, term, this.#filterLimit)).usage
+    term.onEnd(() => {
+      this.#filterUsage = new QuotaUsage()
+    })
+    const known = this.#broker.modes.all.flatMap(mode => [
+      ...(mode.gatewayLeases?.gateways() ?? [])
+    ])
+    this.gateways.lead(term, known)
+  }
+
+  /**
+   * Returns whether the group has polled recently or has messages in flight: a gateway whose
+   * clients are busy does not poll.
+   */
+  isPopping(group: string): boolean {
+    const { store, platform } = this.#broker
+    const untilMs = this.polls.polledUntil(group)
+    if (untilMs !== undefined && platform.clock.monotonicMs() < untilMs + POPPING_MS) return true
+    return store.tables.pops.usage.of(group) > 0
+  }
+
+  /** Returns whether a pop of the group is running: it may be taking messages. */
+  isServing(group: string): boolean {
+    return this.#running.of(group) > 0
+  }
+
+  #parse(request: PollRequest, caller: Caller): PopRequest {
+    const { platform, gate, modes } = this.#broker
+    this.polls.record(request)
+    for (const mode of modes.all) {
+      const own = mode.subQueues?.parse(request, caller) ?? null
+      if (own !== null) return own
+    }
+    const takes = request.code === RequestCode.POP_MESSAGE
+    if (takes) requirePopFields(request)
+    const pop = new PopRequest(
+      // The lite mode has claimed POP_LITE_MESSAGE.
+      request as RequestOf<'POP_MESSAGE' | 'NOTIFICATION'>,
+      caller,
+      platform
+    )
+    if (!takes || pop.gateway === undefined) return pop
+    // Heartbeats decide when the gateway's messages are redelivered, so they need permission.
+    if (!gate.allows(clientOf(request, caller), gate.operating[0]!)) return pop
+    this.gateways.recordHeartbeat(pop.gateway, pop.connection)
+    pop.countsAsRead = false
+    return pop
+  }
+
+  /** NOTIFICATION (200054): long-polls for whether there are messages to pop. */
+  #notify(notification: PopRequest): RemotingCommand | null {
+    notification.member = this.#broker.term.find(GroupFilters)?.find(notification) ?? null
+    return this.#broker.modes.forPop(notification).notify(notification)
+  }
+
+  /** Handles a worker's POP_MESSAGE with outcomes, which share the entry of its next jobs. */
+  async #endAndTake(pop: PopRequest, body: Outcomes): Promise<RemotingCommand> {
+    const { modes, config } = this.#broker
+    const problem = outcomesProblem(pop, body)
+    if (problem !== null) return response(ResponseCode.INVALID_PARAMETER, problem)
+    // The worker waits for the commit of its outcomes.
+    pop.deadlineMs = 0
+    const none = response(ResponseCode.POLLING_TIMEOUT)
+    const take = async () => (pop.maxMessages > 0 && (await this.#take(pop))) || none
+    const [dead, first] = await Promise.all([modes.workerLeases.end(pop, body), take()])
+    // Jobs may have arrived during the commit.
+    const result = first.code === ResponseCode.POLLING_TIMEOUT ? await take() : first
+    const fields: Pick<ResponseTexts<'POP_MESSAGE'>, 'deadLetters' | 'delayMsMax'> = {
+      deadLetters: dead.map(Number).join(''),
+      delayMsMax: String(config.values.timerMaxDelaySec * 1_000)
+    }
+    return response(result.code, result.remark, { ...result.extFields, ...fields }, result.body)
+  }
+
+  /** POP_MESSAGE (200050) and POP_LITE_MESSAGE (200070). Resolves to null if the pop is held. */
+  async #take(pop: PopRequest): Promise<RemotingCommand | null> {
+    const usage = this.#broker.quotas.of(pop.account)
+    if (
+      usage !== null &&
+      (pop.countsAsRead ? usage.readWaitMs(flowOf(pop)) : usage.overdraftMs) > 0
+    ) {
+      const rejection = await untilReadable(usage, flowOf(pop))
+      if (rejection !== null || pop.connection.closed) return rejection
+    }
+    let result: RemotingCommand | null = null
+    try {
+      do result = await this.#takeOnce(pop)
+      while (lacksMemory(pop, result) && (await this.#awaitMemory(pop)))
+      return result
+    } finally {
+      pop.memory.finish(result)
+    }
+  }
+
+  /** Resolves to whether the pop has got the memory that it was denied, and is still awaited. */
+  async #awaitMemory(pop: PopRequest): Promise<boolean> {
+    const { clock } = this.#broker.platform
+    const ms = Math.max(pop.deadlineMs, pop.arrivedMs + MEMORY_WAIT_MS) - clock.monotonicMs()
+    if (ms > 0 && (await pop.memory.wait({ clock, ms })) && !pop.connection.closed) return true
+    // The message has woken only this pop of its group.
+    this.polls.pops.wakeOne(pop.topic, pop.group, Math.max(-1, pop.queueId))
+    return false
+  }
+
+  async #takeOnce(pop: PopRequest): Promise<RemotingCommand | null> {
+    const mode = this.#broker.modes.forPop(pop)
+    const topic = mode.check(pop)
+    if ('code' in topic) return topic
+    if (pop.gateway !== undefined && this.gateways.holdsBack(pop.group, topic))
+      return response(ResponseCode.SYSTEM_BUSY, 'another gateway has earlier messages, try again')
+    this.#running.add(pop.group)
+    try {
+      // A pop's commands apply only to groups in the table.
+      await this.#broker.groups.ensureReader(pop.group, [pop])
+      const { term, store } = this.#broker
+      if (mode.subQueues === undefined && pop.gateway === undefined) {
+        pop.member = term.get(GroupFilters).record(pop)
+        if (pop.member === null) return response(ResponseCode.SYSTEM_ERROR, STATE_FULL)
+      }
+      // Waiting jobs then move to the retry topic, which ordered pops read too.
+      if (pop.order && leasedGroups.has(store.tables, pop.topic, pop.group))
+        await leasedGroups.end(term, store.tables, pop.topic, pop.group)
+      const result = await mode.take(pop, topic)
+      if (pop.language === LanguageCode.JAVA && result?.body)
+        result.body = await this.#retryLimits.cap(pop, result.body)
+      return result
+    } finally {
+      this.#running.remove(pop.group)
+    }
+  }
+
+  #resume(pop: PopRequest): void {
+    const { store } = this.#broker
+    const respond = (command: RemotingCommand | null): void => {
+      if (command !== null) pop.connection.respond(pop, command)
+    }
+    const empty = (): RemotingCommand =>
+      emptyResponse(pop, { popTime: store.storeClock.wallMs(), reviveQueueId: 0, restNum: 0 })
+    if (pop.code === RequestCode.NOTIFICATION) respond(this.#notify(pop))
+    else if (!this.#broker.term.isActive) respond(empty())
+    else
+      this.#take(pop).then(respond, (error: unknown) => {
+        if (error instanceof NotLeaderError) respond(empty())
+        else respond(response(ResponseCode.SYSTEM_ERROR, reasonOf(error)))
+      })
+  }
+}
+
+/** Returns whether a pop is empty only because this broker has no memory for its first message. */
+function lacksMemory({ memory }: PopRequest, result: RemotingCommand | null): boolean {
+  const { denied, acceptedBytes } = memory
+  return (
+    denied !== null &&
+    denied.bytes <= acceptedBytes &&
+    result?.code === ResponseCode.POLLING_TIMEOUT
+  )
+}

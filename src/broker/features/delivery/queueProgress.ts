@@ -1,0 +1,250 @@
+import {
+  offsetMessageId,
+  RETRY_PREFIX,
+  type RemotingCommand,
+  type StoredMessage
+} from '../../../protocol/index.ts'
+import type { PopQueueRef } from '../../../store/index.ts'
+import type { ConsumeContext } from '../../consume/context.ts'
+import type { Yielder } from '../../core/largeResponses.ts'
+import { changePrefetched } from '../../metadata/clients/pullers.ts'
+import { isPreSubscribed } from '../../metadata/groups/index.ts'
+import { isStatic } from '../staticTopics/index.ts'
+import {
+  type GroupProgress,
+  type Lag,
+  type LagTimes,
+  type MessageState,
+  noLag,
+  type QueuePosition,
+  type Reset,
+  type Tracked,
+  type Unfinished
+} from './mode.ts'
+
+/** The progress of a group that reads each queue sequentially from its consumer offset. */
+export abstract class QueueProgress implements GroupProgress {
+  protected readonly broker: ConsumeContext
+
+  constructor(broker: ConsumeContext) {
+    this.broker = broker
+  }
+
+  abstract serves(topic: string, group: string): boolean
+
+  reset(reset: Reset): Promise<RemotingCommand | null> {
+    return storeOffsets(reset, this.broker)
+  }
+
+  async lag(
+    topic: string,
+    group: string,
+    yielder: Yielder,
+    times: LagTimes = 'local'
+  ): Promise<Lag> {
+    const { store, stats, topics } = this.broker
+    const { tables, queues, lookups } = store
+    const lag = noLag()
+    const settings = topics.find(topic)
+    if (settings === undefined) return lag
+    const readsAll = topic.startsWith(RETRY_PREFIX) || isPreSubscribed(store, group, topic)
+    // As in 5.3, a group that has consumed nothing yet has no lag: it may start at the end.
+    if (!readsAll && !tables.offsets.has(`${topic}@${group}`)) return lag
+    await yielder.step(settings.readQueueNums)
+    for (let queueId = 0; queueId < settings.readQueueNums; queueId++) {
+      const first = Math.max(0, queues.minOffset(topic, queueId))
+      const end = queues.maxOffset(topic, queueId)
+      const stored = tables.consumerOffset(group, topic, queueId)
+      if (stored < 0 && !readsAll && !queues.isUntrimmed(topic, queueId)) continue
+      // Deleted messages have no store time and do not count as lag.
+      const consumed = Math.min(end, Math.max(first, stored))
+      // A pop moves the offset before its messages are acknowledged.
+      const queue = { group, topic, queueId }
+      const popped = tables.pops.inFlight(queue)
+      lag.messages += queues.count(topic, queueId, consumed, end) + popped
+      if (times === 'none') continue
+      const delivered = stats.pulledOffset(group, topic, queueId, { consumed, end })
+      const oldest = Math.min(consumed, Math.max(first, tables.pops.oldestOffset(queue)))
+      lag.inFlight += queues.count(topic, queueId, consumed, delivered) + popped
+      const storedMs = async (offset: number): Promise<number> => {
+        const timeMs = offset < end ? await lookups.storeTimeAt(topic, queueId, offset, times) : -1
+        return timeMs > 0 ? timeMs : Number.POSITIVE_INFINITY
+      }
+      const sinceMs = await storedMs(oldest)
+      lag.sinceMs = Math.min(lag.sinceMs, sinceMs)
+      const unreadMs = delivered === oldest ? sinceMs : await storedMs(delivered)
+      lag.unreadSinceMs = Math.min(lag.unreadSinceMs, unreadMs)
+    }
+    return lag
+  }
+
+  /** A locked queue is consumed in order. What a departed member had pulled waits again. */
+  async running(topic: string, group: string, lag: Lag, _yielder: Yielder): Promise<number> {
+    const { store, consumers } = this.broker
+    if (consumers.find(group) === undefined && store.tables.pops.usage.of(group) === 0) return 0
+    const locked = store.queues
+      .queueIds(topic)
+      .map(queueId => ({ group, topic, queueId }))
+      .filter(queue => this.#orderlyOwner(queue) !== null)
+    if (locked.length === 0) return lag.inFlight
+    return locked.filter(queue =>
+      this.#isHead({ ...queue, offset: store.queues.nextOffset(queue) })
+    ).length
+  }
+
+  async unfinished(topic: string, group: string, yielder: Yielder): Promise<Unfinished> {
+    const { store, stats } = this.broker
+    const found: Unfinished = { delivered: [], unread: [], positions: [] }
+    for (const queueId of store.queues.queueIds(topic)) {
+      await yielder.step()
+      const queue = { group, topic, queueId }
+      for (const [from, end] of store.tables.pops.ranges(queue))
+        found.delivered.push({ topic, queueId, from, end })
+      for (const checkpoint of store.tables.pops.of(queue))
+        for (const [, position] of checkpoint.record.copies ?? []) found.positions.push(position)
+      const consumed = store.queues.nextOffset(queue)
+      const end = store.queues.maxOffset(topic, queueId)
+      const popped = (store.tables.popOrder(queue)?.messages.at(-1)?.offset ?? -1) + 1
+      const pulled = stats.pulledOffset(group, topic, queueId, { consumed, end })
+      const from = Math.max(consumed, popped, pulled)
+      found.delivered.push({ topic, queueId, from: consumed, end: from })
+      found.unread.push({ topic, queueId, from, end })
+    }
+    return found
+  }
+
+  async hasBegun(
+    topic: string,
+    group: string,
+    messages: readonly StoredMessage[],
+    revoke: boolean
+  ): Promise<(boolean | null)[]> {
+    const all = messages.map(message => queuePositionOf(message, group))
+    const begun = all.map(at => isPassed(at, this.broker) || this.#isHead(at) || null)
+    // It includes the head of an ordered queue, which its consumer would retry without the broker.
+    const open = all.filter(at => !isPassed(at, this.broker))
+    if (revoke) changePrefetched(this.broker, { group, topic }, open, 'revoke')
+    return begun
+  }
+
+  /** Returns the connected member that consumes a queue in order, or null. */
+  #orderlyOwner(queue: PopQueueRef): string | null {
+    const { store, consumers } = this.broker
+    const owner = store.tables.lockOwner(queue.group, queue, store.raft.timeMs())
+    return owner !== null && consumers.findClient(owner) !== undefined ? owner : null
+  }
+
+  /** Returns whether an orderly consumer has pulled the message, and has finished all before it. */
+  #isHead(at: QueuePosition): boolean {
+    const { store, stats } = this.broker
+    const { group, topic, queueId, offset } = at
+    if (this.#orderlyOwner(at) === null || store.queues.nextOffset(at) !== offset) return false
+    const end = Math.min(offset + 1, store.queues.maxOffset(topic, queueId))
+    return stats.pulledOffset(group, topic, queueId, { consumed: offset, end }) > offset
+  }
+
+  finishedIn(): (at: QueuePosition) => boolean {
+    const { pops } = this.broker.store.tables
+    return at => {
+      if (!isPassed(at, this.broker)) return false
+      for (const checkpoint of pops.of(at)) if (checkpoint.has(at.offset)) return false
+      return true
+    }
+  }
+
+  async stateOf(_message: Tracked, at: QueuePosition): Promise<MessageState> {
+    const { store, topics, consumers, stats } = this.broker
+    const { group, topic, queueId, offset } = at
+    const settings = topics.find(topic)
+    if (settings !== undefined && isStatic(settings)) return { state: 'UNKNOWN' }
+    if (consumers.find(group)?.messageModel === 'BROADCASTING') return { state: 'BROADCAST' }
+    if (isPassed(at, this.broker)) return { state: 'PASSED' }
+    const consumed = store.queues.nextOffset(at)
+    const clientId = store.tables.lockOwner(group, at, store.raft.timeMs())
+    const isPopped = store.tables.popOrder(at)?.messages.some(each => !each.acknowledged) === true
+    // Deliveries to a member that has since disconnected do not count.
+    const pulled =
+      consumers.find(group) === undefined
+        ? consumed
+        : stats.pulledOffset(group, topic, queueId, { consumed, end: offset + 1 })
+    if (offset > consumed && (isPopped || (clientId !== null && pulled > consumed))) {
+      const first = await store.lookups.unit(topic, queueId, consumed)
+      return { state: 'BEHIND', blockerId: messageIdAt(first?.physicalOffset, this.broker) }
+    }
+    if (pulled <= offset) return { state: 'QUEUED' }
+    return { state: 'FETCHED', clientId: clientId ?? '', isBlocking: clientId !== null }
+  }
+}
+
+/** Writes the offsets of a reset to the log. That also voids the group's ordered deliveries. */
+export async function storeOffsets(reset: Reset, broker: ConsumeContext): Promise<null> {
+  const { term, group } = reset
+  const topic = reset.topic.topicName
+  const offsets = endingBatches(
+    broker.store,
+    reset.offsets.map(([{ queueId }, offset]) => ({ group, topic, queueId, offset }))
+  )
+  if (reset.isAtBroker) {
+    await broker.resets.put(term, group, topic, offsets)
+    broker.holds.wake(topic)
+  } else await term.execute({ type: 'setOffsets', offsets }, { group })
+  return null
+}
+
+/**
+ * Returns the offsets of a `setOffsets` that ends the ordered batch of each queue. Only a change of
+ * the offset does that, in every version, so an unchanged one is first set to another value.
+ */
+export function endingBatches(
+  { tables }: ConsumeContext['store'],
+  offsets: readonly QueuePosition[]
+): QueuePosition[] {
+  return offsets.flatMap(at =>
+    tables.popOrder(at) === undefined ? [at] : [{ ...at, offset: at.offset + 1 }, at]
+  )
+}
+
+export function queuePositionOf(
+  { topic, queueId, queueOffset }: StoredMessage,
+  group: string
+): QueuePosition {
+  return { group, topic, queueId, offset: queueOffset }
+}
+
+/** Returns whether the group's consumer offset is after the position. */
+export function isPassed(
+  { group, topic, queueId, offset }: QueuePosition,
+  { store }: Pick<ConsumeContext, 'store'>
+): boolean {
+  return store.tables.consumerOffset(group, topic, queueId) > offset
+}
+
+/** Converts a log time to wall clock time. */
+export function wallMsOf(logMs: number, { store }: Pick<ConsumeContext, 'store'>): number {
+  return Math.round(store.storeClock.wallMs() + logMs - store.raft.timeMs())
+}
+
+export function messageIdAt(
+  position: number | undefined,
+  { storeHost }: Pick<ConsumeContext, 'storeHost'>
+): string {
+  return position === undefined ? '' : offsetMessageId(storeHost, position)
+}
+
+/**
+ * Returns the position of the topic's first message at or after a store time; infinite if there is
+ * none.
+ */
+export async function positionAt(
+  store: ConsumeContext['store'],
+  topic: string,
+  timestamp: number
+): Promise<number> {
+  let position = Number.POSITIVE_INFINITY
+  for (const queueId of store.queues.queueIds(topic)) {
+    const offset = await store.lookups.offsetByTime(topic, queueId, timestamp)
+    const unit = await store.lookups.unit(topic, queueId, offset)
+    if (unit !== null) position = Math.min(position, unit.physicalOffset)
+  }
+  return position
+}

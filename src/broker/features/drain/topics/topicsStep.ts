@@ -1,0 +1,363 @@
+import { backoffMs, forEachConcurrently, Mutex, pause } from '../../../../platform/index.ts'
+import {
+  type Debt,
+  decodeStoredMessage,
+  isCompacted,
+  parseRepeats,
+  type QueueData,
+  RequestCode,
+  requestOf,
+  responseHeader,
+  type StoredMessage,
+  TopicPerm
+} from '../../../../protocol/index.ts'
+import { CLUSTER, type TopicSettings } from '../../../../store/index.ts'
+import type { AdminContext } from '../../../admin/context.ts'
+import { topicConfigOf } from '../../../admin/requests/topicSettings.ts'
+import { Placements } from '../../../cluster/registration/index.ts'
+import type { Feature } from '../../../core/feature.ts'
+import type { LeaderTerm } from '../../../core/leaderTerm.ts'
+import { unreadableError } from '../../deduplication/markers.ts'
+import { encodeMoved } from '../movedMessages.ts'
+import { exchangeReaders, readersOf } from '../readers.ts'
+import { Round } from '../round.ts'
+import { batchesOf, type Drain, type DrainStep } from '../step.ts'
+import { backlogsOf, isUnread, type Plan, plansOf } from './plans.ts'
+import { awaitRoutes, isWritable, replaceInOrderConf, routesAt } from './routes.ts'
+
+export const TOPICS = 'topics'
+const KEYS = 'compacted keys'
+/** The first hold is shorter than a send can wait. Each one that fails doubles the next, ms. */
+const HOLD_MS = 1_500
+/** The longest hold, ms. None begins while a consumer is further behind. */
+const HOLD_MS_MAX = 12_000
+const POLL_MS = 50
+/** Interval at which a leader continues the moves that no command attends to, ms. */
+const RESUME_MS = 1_000
+const VALUES_PER_PAGE = 256
+
+/**
+ * The drain's step for topics. Each queue of an ordered topic continues as the queue with the same
+ * id at one successor:
+ *
+ *   hold sends ──▶ consumers finish ──▶ log the successor ──▶ switch the route ──▶ copy last values
+ *
+ * That log entry is the fence. Before it there is nothing to undo. After it, this group forwards
+ * the topic's messages, and its leaders finish the move even if the drain is cancelled.
+ */
+export class TopicsStep implements DrainStep, Feature<AdminContext> {
+  readonly stage = 'writable'
+  readonly drain: readonly DrainStep[] = [this]
+  readonly #broker: AdminContext
+  readonly #finishing = new Mutex()
+  /** Log positions below which last values are copied. A new leader starts over. */
+  readonly #copied = new WeakMap<object, number>()
+  #failedHolds = 0
+  /** Monotonic time before which sends are not held again, ms. */
+  #nextHoldMs = 0
+
+  constructor(broker: AdminContext) {
+    this.#broker = broker
+  }
+
+  lead(term: LeaderTerm): void {
+    if (this.#unfinished().length === 0) return
+    term.after(RESUME_MS, () => {
+      // The rounds of the command report the same failures.
+      const again = (): void => this.lead(term)
+      this.#finishAll(new Round(this.#broker, term)).then(again, again)
+    })
+  }
+
+  ownsTopic({ attributes, successor }: TopicSettings): boolean {
+    return isCompacted(attributes) && successor !== undefined
+  }
+
+  async owed(drain: Drain): Promise<Debt[]> {
+    const broker = this.#broker
+    const plans =
+      drain.state === 'empty' || drain.targets.length === 0 ? [] : await plansOf(broker, drain)
+    const debts: Debt[] = []
+    const add = (subject: string, action: Debt['action'], reason: string): void => {
+      const count = broker.store.tables.compacted.keysOf(subject)
+      debts.push(
+        { kind: TOPICS, subject, count: 1, action, reason },
+        { kind: KEYS, subject, count, action: 'move', reason: '' }
+      )
+    }
+    // Keys are counted at checkpoints.
+    if (plans.some(({ topic }) => isCompacted(topic.attributes))) await broker.store.checkpoint()
+    for (const { topicName, successor } of this.#unfinished())
+      add(topicName, 'move', `to ${successor!.brokerName}`)
+    for (const plan of plans) {
+      const { topicName } = plan.topic
+      add(topicName, plan.obstacle === null ? 'move' : 'refuse', plan.obstacle ?? `to ${plan.to}`)
+      for (const { group, messages: count } of plan.isOrdered
+        ? await backlogsOf(broker, plan)
+        : []) {
+        const [kind, subject] =
+          group === ''
+            ? ['unread lite messages', topicName]
+            : ['ordered messages', `${topicName}@${group}`]
+        const remedy = broker.topics.holds.linked.has(plan.topic)
+          ? 'let their chains of atomic steps end'
+          : 'let consumers catch up'
+        const reason = `their keys move after them: ${remedy}, or use skipAccumulatedMessage`
+        debts.push({ kind, subject, count, action: 'wait', reason })
+      }
+    }
+    return debts
+  }
+
+  async move(drain: Drain): Promise<void> {
+    const plans = await plansOf(this.#broker, drain)
+    if (plans.some(({ obstacle }) => obstacle !== null)) return
+    const ordered = plans.filter(({ isOrdered }) => isOrdered)
+    // A move to this group could not finish after its topic has left. The others report the moves
+    // that have begun, and later ones change the count, so that no hold waits for a third group.
+    const { holds } = this.#broker.topics
+    const { offers } = holds
+    const names = ordered.map(({ topic }): [string, string[]] => [topic.topicName, []])
+    for (const target of drain.targets) await exchangeReaders(drain, target, names, true)
+    let created = 0
+    // Consumers find the queues of an ordered topic there before producers do.
+    await forEachConcurrently(plans, async plan => {
+      await this.#offer(drain, plan, { opens: !plan.isOrdered })
+      if (!plan.isOrdered) created += 1
+    })
+    if (created > 0) await drain.term.execute(drain.moved(TOPICS, created), CLUSTER)
+    const mayHold = ordered.length > 0 && (await this.#mayHold(ordered))
+    if (mayHold && holds.offers === offers && drain.hasTime())
+      await this.#handOver(drain, ordered).finally(() => this.lead(drain.term))
+    await this.#finishAll(drain)
+  }
+
+  /** Sends ADOPT_TOPIC. Resolves to the end of the successor's log. */
+  async #offer(
+    drain: Drain,
+    { topic, to, groups }: Pick<Plan, 'topic' | 'to' | 'groups'>,
+    fields: { opens?: boolean; repeats?: number; replaces?: string }
+  ): Promise<number> {
+    const name = topic.topicName
+    const config = { ...topicConfigOf(topic), perm: topic.successor?.perm ?? topic.perm }
+    const command = requestOf(
+      RequestCode.ADOPT_TOPIC,
+      { topic: name, ...fields },
+      {
+        config,
+        groups: groups.filter(
+          group => this.#broker.modes.forGroup(name, group).subQueues === undefined
+        )
+      }
+    )
+    return responseHeader(RequestCode.ADOPT_TOPIC, await drain.request(to, command)).position
+  }
+
+  /** Resolves to whether a hold is likely to succeed. Order does not depend on this. */
+  async #mayHold(plans: readonly Plan[]): Promise<boolean> {
+    const broker = this.#broker
+    if (broker.platform.clock.monotonicMs() < this.#nextHoldMs) return false
+    const oldestMs = broker.store.storeClock.wallMs() - HOLD_MS_MAX
+    for (const plan of plans)
+      if ((await backlogsOf(broker, plan)).some(({ sinceMs }) => sinceMs < oldestMs)) return false
+    // The switch will need all name servers.
+    await routesAt(broker, plans[0]!.topic.topicName)
+    return true
+  }
+
+  /** Holds all topics at once, because atomic steps may lead from one to another. */
+  async #handOver(drain: Drain, plans: readonly Plan[]): Promise<void> {
+    const broker = this.#broker
+    const {
+      topics,
+      platform: { clock }
+    } = broker
+    const { term } = drain
+    const names = plans.map(({ topic }) => topic.topicName)
+    const holdMs = backoffMs(this.#failedHolds++, HOLD_MS, HOLD_MS_MAX)
+    const untilMs = clock.monotonicMs() + holdMs
+    // Two groups whose holds have collided must not try again at the same time.
+    this.#nextHoldMs = untilMs + holdMs + broker.platform.random.below(holdMs)
+    await topics.holds.during(names, async hold => {
+      const positions = new Map<Plan, number>()
+      // At least one of two groups that hand a topic to each other sees the other's hold.
+      await forEachConcurrently(
+        plans,
+        async plan => void positions.set(plan, await this.#offer(drain, plan, {}))
+      )
+      let consumed: Plan[] = []
+      for (;;) {
+        hold.isSealed = true
+        await term.barrier(CLUSTER)
+        consumed = await this.#consumed(drain, plans)
+        // A handler that sends to a held topic cannot finish before that one has moved.
+        if (consumed.length === plans.length || clock.monotonicMs() >= untilMs) break
+        hold.isSealed = false
+        // A consumer commits with its next pull, and otherwise only every 5 s.
+        for (const name of names) broker.holds.wake(name)
+        await pause(clock, POLL_MS)
+      }
+      const atMs = Math.round(broker.store.storeClock.wallMs())
+      try {
+        await forEachConcurrently(consumed, plan => {
+          const successor = {
+            brokerName: plan.to,
+            perm: plan.topic.perm,
+            position: positions.get(plan)!,
+            atMs,
+            isFinished: false
+          }
+          return this.#change(term, plan.topic, { successor })
+        })
+      } catch (error) {
+        // An entry that has timed out may still be committed, and no send may follow it.
+        while (
+          term.isActive &&
+          (await term.barrier(CLUSTER).then(
+            () => false,
+            () => true
+          ))
+        )
+          await pause(clock, POLL_MS)
+        throw error
+      }
+      if (consumed.length > 0) this.#failedHolds = this.#nextHoldMs = 0
+    })
+  }
+
+  /** Resolves to the plans without a backlog, whose topics have not changed. */
+  async #consumed(drain: Drain, plans: readonly Plan[]): Promise<Plan[]> {
+    const broker = this.#broker
+    const readers = readersOf(
+      broker,
+      plans.map(({ topic }) => topic.topicName)
+    )
+    const consumed: Plan[] = []
+    for (const plan of plans) {
+      const now = { ...plan, groups: [...readers.get(plan.topic.topicName)!] }
+      if (!isUnread(broker, drain, now) && (await backlogsOf(broker, now)).length === 0)
+        consumed.push(plan)
+    }
+    const ready = consumed.filter(({ topic }) => broker.topics.find(topic.topicName) === topic)
+    const isLinked = ({ topic }: Plan): boolean => broker.topics.holds.linked.has(topic)
+    const areLinkedReady = ready.filter(isLinked).length === plans.filter(isLinked).length
+    return ready.filter(plan => areLinkedReady || !isLinked(plan))
+  }
+
+  #unfinished(): TopicSettings[] {
+    return [...this.#broker.store.tables.topics.values()].filter(
+      ({ successor }) => successor?.isFinished === false
+    )
+  }
+
+  #finishAll(drain: Drain): Promise<void> {
+    const broker = this.#broker
+    const { term } = drain
+    return this.#finishing.run(async () => {
+      term.throwIfEnded()
+      const unfinished = this.#unfinished()
+      if (unfinished.length === 0) return
+      // A deposed leader must not repeat a switch.
+      await term.barrier(CLUSTER)
+      const readers = readersOf(
+        broker,
+        unfinished.map(({ topicName }) => topicName)
+      )
+      await forEachConcurrently(unfinished, topic =>
+        this.#switchRoute(drain, topic, [...readers.get(topic.topicName)!])
+      )
+      for (const topic of this.#unfinished().filter(({ topicName }) => readers.has(topicName))) {
+        if (isCompacted(topic.attributes) && !(await this.#copyValues(drain, topic))) return
+        const keys = broker.store.tables.compacted.keysOf(topic.topicName)
+        await Promise.all([
+          this.#change(term, topic, { successor: { ...topic.successor!, isFinished: true } }),
+          term.execute(drain.moved(TOPICS, 1), CLUSTER),
+          keys > 0 && term.execute(drain.moved(KEYS, keys), CLUSTER)
+        ])
+      }
+    })
+  }
+
+  /** Gives this group's places in the route to the successor. No route may have both in them. */
+  async #switchRoute(drain: Drain, topic: TopicSettings, groups: readonly string[]): Promise<void> {
+    const broker = this.#broker
+    const [name, self, to] = [
+      topic.topicName,
+      broker.config.settings.brokerName,
+      topic.successor!.brokerName
+    ]
+    const countOf = (group: string, queues: readonly QueueData[]): number =>
+      queues.filter(each => each.brokerName === group && isWritable(each)).length
+    const plan = { topic, to, groups }
+    const repeats = parseRepeats(topic.repeats).count
+    const routes = await routesAt(broker, name)
+    const old = routes.find(({ queueDatas }) => countOf(self, queueDatas) > 0)?.queueDatas
+    const isReplaced =
+      isWritable({ ...topic, brokerName: self }) && routes.every(each => each.canRepeat)
+    if (isReplaced && old !== undefined) {
+      if (!old.some(({ brokerName }) => brokerName === to))
+        throw new Error(`${to} is missing from the route of ${name}`)
+      await this.#offer(drain, plan, {
+        opens: true,
+        repeats: repeats + countOf(to, old),
+        replaces: self
+      })
+    }
+    if (isReplaced) await awaitRoutes(broker, name, queues => countOf(self, queues) === 0)
+    await replaceInOrderConf(broker, name, to)
+    // A reader of both groups could apply an old value after its replacement.
+    const perm = isCompacted(topic.attributes) ? 0 : topic.perm & ~TopicPerm.write
+    if (perm !== topic.perm) await this.#change(drain.term, topic, { perm })
+    await drain.term.get(Placements).record(name)
+    await broker.registration.topicsChanged([name])
+    await awaitRoutes(broker, name, queues =>
+      queues.every(each => each.brokerName !== self || (each.perm & TopicPerm.write) === 0)
+    )
+    await this.#offer(drain, plan, { opens: true, repeats })
+  }
+
+  /** Copies last values and tombstones. Resolves to false if the round's time is over first. */
+  async #copyValues(
+    drain: Drain,
+    { topicName: topic, successor }: TopicSettings
+  ): Promise<boolean> {
+    const { store } = this.#broker
+    const { brokerName, position } = successor!
+    async function* read(positions: readonly number[]): AsyncGenerator<StoredMessage> {
+      for (const at of positions) {
+        const stored = await store.lookups.messageAt(at)
+        if (stored === null) throw unreadableError()
+        yield decodeStoredMessage(Buffer.from(stored))
+      }
+    }
+    await store.checkpoint()
+    do {
+      // A value that is relocated meanwhile appears again at a later position.
+      const from = this.#copied.get(successor!) ?? 0
+      const page = await store.lookups.lastMessages.positions(
+        topic,
+        from,
+        Number.MAX_SAFE_INTEGER,
+        VALUES_PER_PAGE
+      )
+      if (page.length === 0) return true
+      for await (const batch of batchesOf(read(page)))
+        await drain.request(
+          brokerName,
+          requestOf(RequestCode.STORE_MOVED_VALUES, { topic, position }, encodeMoved(batch))
+        )
+      this.#copied.set(successor!, page.at(-1)! + 1)
+    } while (drain.hasTime())
+    return false
+  }
+
+  async #change(
+    term: LeaderTerm,
+    { topicName }: TopicSettings,
+    change: Partial<TopicSettings>
+  ): Promise<void> {
+    const present = this.#broker.topics.find(topicName)
+    if (present === undefined) throw new Error(`${topicName} was deleted`)
+    await term.execute({ type: 'putTopic', topic: { ...present, ...change } }, CLUSTER)
+  }
+}

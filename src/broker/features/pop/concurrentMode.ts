@@ -1,0 +1,349 @@
+import {
+  type BatchAck,
+  hasPriorities,
+  type PopHandle,
+  type RemotingCommand,
+  ResponseCode,
+  response,
+  type StoredMessage
+} from '../../../protocol/index.ts'
+import type { PopAck, PopCheckpoint, PopQueueRef, TopicSettings } from '../../../store/index.ts'
+import type { ConsumeContext } from '../../consume/context.ts'
+import type { Feature } from '../../core/feature.ts'
+import type { Yielder } from '../../core/largeResponses.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import type { FairLimit } from '../../core/limits/index.ts'
+import { readsByPop } from '../../metadata/assignment/index.ts'
+import { leasedGroups, mayHaveRun } from '../../metadata/groups/index.ts'
+import { earlierFailures } from '../../produce/failed/index.ts'
+import { ackOf } from '../delivery/acks.ts'
+import { committedQueues } from '../delivery/commits.ts'
+import type {
+  BlockingFailure,
+  DeliveryMode,
+  InvisibleChange,
+  Lag,
+  MessageState,
+  Outcomes,
+  QueuePosition,
+  Tracked
+} from '../delivery/mode.ts'
+import type { PopPolls } from '../delivery/polls.ts'
+import type { PopRequest } from '../delivery/popRequest.ts'
+import { queuePositionOf, wallMsOf } from '../delivery/queueProgress.ts'
+import { remainingRetryTopic, type TakeRetries } from '../delivery/remainingRetries.ts'
+import { changedResponse, emptyResponse, notInFlightResponse } from '../delivery/responses.ts'
+import { PopReplayer } from './formerPops.ts'
+import { InFlight, positionOf } from './inFlight.ts'
+import { LeaseStart } from './leaseStart.ts'
+import { endLeases } from './outcomes.ts'
+import { checkpointAt, PopMode } from './popMode.ts'
+import { PopReader } from './popReader.ts'
+import type { PoppedQueue, PopResult } from './popResult.ts'
+import { PopPositions } from './positions.ts'
+import { Revival } from './revival.ts'
+import { UnreadRetries } from './unreadRetries.ts'
+import { WaitingJobs } from './waitingJobs.ts'
+import { isReturned, Workers } from './workers.ts'
+
+/**
+ * A message whose invisible time changes becomes its own batch. Such changes may exceed the batch
+ * limit by this factor.
+ */
+const CHANGES_FACTOR = 2
+
+/**
+ * Unordered POP: the consumer offset advances immediately, the log tracks the in-flight messages,
+ * and `Revival` moves unacknowledged ones to a retry topic. The workers of `mq.consume` pop with
+ * leases: they take only what they start at once, so the log also knows which messages run. Their
+ * next pop reports how each lease has ended (outcomes.ts).
+ */
+export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<ConsumeContext> {
+  readonly gatewayLeases = this
+  readonly workerLeases = this
+  readonly blockingRetries = this
+  /** Limits the batches in flight. */
+  readonly #limit: FairLimit
+  #reviveCounter = 0
+
+  constructor(broker: ConsumeContext, polls: PopPolls) {
+    super(broker, polls)
+    this.#limit = broker.limits.add({
+      name: 'popCkMaxBufferSize',
+      memory: { unitBytes: 600, isForConsumers: true },
+      ownedBy: 'group',
+      usage: () => broker.store.tables.pops.usage,
+      max: () => broker.config.values.popCkMaxBufferSize
+    })
+  }
+
+  /** Its `PopReader` serves every `PopMode`, because they advance the same consumer offsets. */
+  lead(term: LeaderTerm): void {
+    const { broker } = this
+    const positions = new PopPositions(broker.store, broker.platform.clock, term)
+    const reader = term.hold(new PopReader(broker, positions, this.#limit))
+    term.hold(new LeaseStart(broker, term, reader))
+    const inFlight = term.hold(new InFlight(broker, term))
+    term.hold(new PopReplayer(broker, inFlight))
+    const expire = (checkpoint: PopCheckpoint): void => revival.expire(checkpoint)
+    const workers = term.hold(new Workers(broker, term, expire))
+    const polls = [this.polls.pops, this.polls.notifications]
+    const waiting = term.hold(new WaitingJobs(broker, term, inFlight, polls, expire))
+    const revival: Revival = term.hold(new Revival(broker, term, { inFlight, workers, waiting }))
+    term.hold(new UnreadRetries(broker, term, this.polls))
+  }
+
+  /**
+   * Our client and the proxies pop without declaring it in their heartbeats, so any evidence
+   * counts. A false positive is harmless: lag and states are the same, and a reset also reaches
+   * pulling members.
+   */
+  serves(topic: string, group: string): boolean {
+    const { broker } = this
+    return (
+      this.polls.polledUntil(group) !== undefined ||
+      broker.store.tables.pops.usage.of(group) > 0 ||
+      leasedGroups.has(broker.store.tables, topic, group) ||
+      hasPriorities(broker.topics.find(topic)) ||
+      readsByPop(broker, topic, group)
+    )
+  }
+
+  /** A pop commits the offset before it responds, but one that is under way may not have yet. */
+  override async hasBegun(
+    topic: string,
+    group: string,
+    messages: readonly StoredMessage[],
+    revoke: boolean
+  ): Promise<(boolean | null)[]> {
+    if (leasedGroups.reads(this.broker.store.tables, topic, group)) {
+      const reader = this.broker.term.get(PopReader)
+      return await Promise.all(messages.map(each => reader.hasRead(queuePositionOf(each, group))))
+    }
+    const known = await super.hasBegun(topic, group, messages, revoke)
+    const { pops } = this.broker.store.tables
+    const isPopping = this.polls.polledUntil(group) !== undefined || pops.usage.of(group) > 0
+    if (revoke || !isPopping) return known
+    const isNew = (at: number): boolean =>
+      !mayHaveRun(this.broker.store.tables, group, messages[at]!.physicalOffset)
+    return known.map((each, at) => each ?? (isNew(at) ? false : null))
+  }
+
+  override async running(topic: string, group: string, lag: Lag, yielder: Yielder) {
+    const { tables, queues } = this.broker.store
+    if (!leasedGroups.reads(tables, topic, group))
+      return await super.running(topic, group, lag, yielder)
+    let count = 0
+    for (const queueId of queues.queueIds(topic))
+      for (const checkpoint of tables.pops.of({ group, topic, queueId }))
+        if (!waitsInQueue(checkpoint)) count += checkpoint.remaining
+    return count
+  }
+
+  override async stateOf(message: Tracked, at: QueuePosition): Promise<MessageState> {
+    const { tables } = this.broker.store
+    const state = await super.stateOf(message, at)
+    if (!leasedGroups.reads(tables, at.topic, at.group)) return state
+    // Statistics of reads would show a rewound message as fetched.
+    if (state.state === 'FETCHED') return { state: 'QUEUED' }
+    const checkpoint = state.state === 'IN_FLIGHT' ? checkpointAt(tables.pops, at) : undefined
+    if (checkpoint === undefined) return state
+    const { failures, failure, dueMs, holder } = checkpoint
+    const earlier = earlierFailures({ topic: at.topic, reconsumeTimes: message.reconsumeTimes })
+    const retries = earlier + failures - (isReturned(checkpoint) ? 0 : 1)
+    const known = { retries, ...failure }
+    if (!waitsInQueue(checkpoint)) return { ...state, ...known, clientId: holder?.clientId ?? '' }
+    if (!this.#isInBackoff(checkpoint)) return { state: 'QUEUED', ...known }
+    return { state: 'PAUSED', ...known, dueTimestamp: wallMsOf(dueMs, this.broker) }
+  }
+
+  #isInBackoff({ destination, failures, dueMs }: PopCheckpoint): boolean {
+    return destination === 'queue' && failures > 0 && dueMs > this.broker.store.raft.timeMs()
+  }
+
+  /** Returns the jobs that wait for their backoff in the topic's queues. */
+  async failed(topic: string, group: string, yielder: Yielder): Promise<BlockingFailure[]> {
+    const { store } = this.broker
+    const failed: BlockingFailure[] = []
+    for (const queueId of store.queues.queueIds(topic))
+      for (const [offset, job] of [...store.tables.pops.returned({ group, topic, queueId })]) {
+        await yielder.step()
+        const position = this.#isInBackoff(job) ? await positionOf(store, job, offset) : null
+        if (position === null) continue
+        const dueMs = wallMsOf(job.dueMs, this.broker)
+        failed.push({ position, dueMs, failures: job.failures, reason: job.failure?.reason ?? '' })
+      }
+    return failed
+  }
+
+  async retryNow(_topic: string, group: string, message: StoredMessage): Promise<boolean> {
+    const [job] = this.#returned(group, [message])
+    const inFlight = this.broker.term.get(InFlight)
+    if (job === undefined || !this.#isInBackoff(job) || inFlight.isClosed(job)) return false
+    return await inFlight.returnJob(job, message.queueOffset, { destination: 'queue', delayMs: 0 })
+  }
+
+  leasesIn(term: LeaderTerm): InFlight {
+    return term.get(InFlight)
+  }
+
+  end(pop: PopRequest, body: Outcomes): Promise<boolean[]> {
+    return endLeases(this.broker, this.#limit, pop, body)
+  }
+
+  moveToRetries(group: string, messages: readonly StoredMessage[]): Promise<void> {
+    return this.broker.term.get(Revival).store(this.#returned(group, messages))
+  }
+
+  #returned(group: string, messages: readonly StoredMessage[]): PopCheckpoint[] {
+    const { pops } = this.broker.store.tables
+    return messages.flatMap(
+      ({ topic, queueId, queueOffset }) =>
+        pops.returned({ group, topic, queueId }).get(queueOffset) ?? []
+    )
+  }
+
+  accepts(pop: PopRequest): boolean {
+    return !pop.order
+  }
+
+  async take(pop: PopRequest, topic: TopicSettings): Promise<RemotingCommand | null> {
+    if (pop.leaves) for (const holds of [this.polls.pops, this.polls.notifications]) holds.end(pop)
+    if (!pop.pullsRetries && !pop.leases) this.checkPullRetries(pop.group)
+    const preparing = this.broker.term.get(LeaseStart).prepare(pop, topic)
+    if (preparing !== null) await preparing
+    const reviveQueueId = this.#nextReviveQueue()
+    const replayed = await this.broker.term.get(PopReplayer).replay(pop, reviveQueueId)
+    if (replayed !== null && pop.memory.denied !== null) return emptyResponse(pop, replayed)
+    if (replayed !== null) return this.found(pop, replayed, replayed.queues)
+    return await this.takeFromQueues(pop, topic, reviveQueueId)
+  }
+
+  protected override found(
+    pop: PopRequest,
+    taken: PopResult,
+    queues: readonly PoppedQueue[]
+  ): RemotingCommand {
+    const { term, store } = this.broker
+    const holder = pop.leases && term.find(Workers)?.holder(pop.worker ?? '', pop.invisibleMs)
+    const { popTime } = taken
+    if (holder)
+      for (const { group, topic, queueId, startOffset } of queues) {
+        const checkpoint = store.tables.pops.find({ group, topic, queueId, startOffset, popTime })
+        if (checkpoint !== undefined) checkpoint.holder = holder
+      }
+    return super.found(pop, taken, queues)
+  }
+
+  readonly checkPullRetries = (group: string): void =>
+    this.broker.term.find(UnreadRetries)?.moveToPop(group)
+
+  /**
+   * Serves a pop by key from the group's retry topic, which has the retries left by unordered
+   * consumers. Never holds the pop; returns null if there is nothing.
+   */
+  readonly takeRetries: TakeRetries = pop => {
+    if (!pop.pullsRetries) this.checkPullRetries(pop.group)
+    const retry = remainingRetryTopic(this.broker, pop.topic, pop.group)
+    return retry === undefined ? null : this.#takeRetries(pop, retry)
+  }
+
+  async #takeRetries(pop: PopRequest, retry: TopicSettings): Promise<RemotingCommand | null> {
+    const reader = this.broker.term.get(PopReader)
+    const taken = await reader.takeRetries(pop, retry, this.#nextReviveQueue())
+    const delivered = await committedQueues(taken.queues)
+    return delivered.length === 0 ? null : this.found(pop, taken, delivered)
+  }
+
+  owns(_queue: PopQueueRef, isOrdered: boolean): boolean {
+    return !isOrdered
+  }
+
+  /** Messages in flight are kept separately. */
+  outlivesLog(queue: PopQueueRef, offset: number, handle: PopHandle): boolean {
+    return this.broker.store.tables.pops.findByHandle({ ...handle, ...queue }, offset) !== undefined
+  }
+
+  inFlight(ack: PopAck): number[] {
+    const { pops } = this.broker.store.tables
+    const named = pops.find(ack)
+    return ack.offsets.filter(
+      offset => named?.has(offset) === true || pops.findByHandle(ack, offset) !== undefined
+    )
+  }
+
+  async ack(ack: PopAck): Promise<null> {
+    await this.broker.term.get(InFlight).acknowledge(ack)
+    return null
+  }
+
+  /**
+   * Returns the acknowledgements for an entry that also has other contents; null if a message is no
+   * longer in flight.
+   */
+  readonly acknowledgements = (records: readonly BatchAck[]): readonly PopAck[] | null => {
+    const located: PopAck[] = []
+    for (const ack of records.map(ackOf)) {
+      const parts = this.broker.term.get(InFlight).located(ack)
+      const found = parts.reduce((count, { offsets }) => count + offsets.length, 0)
+      if (found !== ack.offsets.length) return null
+      located.push(...parts)
+    }
+    return located
+  }
+
+  async extend(change: InvisibleChange): Promise<RemotingCommand> {
+    const { queue, offset, handle, invisibleMs, keepsHandle, gateway } = change
+    const { broker } = this
+    const inFlight = broker.term.get(InFlight)
+    const wallMs = broker.store.storeClock.wallMs()
+    const popTime = keepsHandle ? handle.popTime : wallMs
+    const ref = { ...queue, startOffset: handle.startOffset, popTime: handle.popTime }
+    let isChanged = false
+    // A renewal that precedes this change in the log moves the message to another batch.
+    while (!isChanged) {
+      const checkpoint = inFlight.holding(ref, offset)
+      if (checkpoint === undefined) break
+      // The worker is alive, however long this renewal takes to commit.
+      if (keepsHandle && change.worker !== null)
+        checkpoint.holder = broker.term.find(Workers)?.holder(change.worker, invisibleMs)
+      const splits = keepsHandle && offset === checkpoint.startOffset
+      const added = splits ? checkpoint.remaining - 1 : Math.min(1, checkpoint.remaining - 1)
+      if (added > 0 && !this.#limit.admits(queue.group, added, CHANGES_FACTOR))
+        return response(
+          ResponseCode.SYSTEM_ERROR,
+          this.#limit.reason('too many messages are in flight: raise popCkMaxBufferSize')
+        )
+      if (splits) inFlight.split(checkpoint, offset)
+      const isJob = checkpoint.holder !== undefined || checkpoint.failure !== undefined
+      const more = change.suspends ? 0 : (change.failures ?? undefined)
+      // A job keeps its earlier failures. Workers of 0.3.0 return it with this request.
+      const failures = isJob ? checkpoint.failures - 1 + (more ?? 1) : more
+      const returned = { destination: 'queue', failure: change.failure ?? undefined } as const
+      const to = { popTime, invisibleMs, failures, gateway, ...(isJob && !keepsHandle && returned) }
+      isChanged = await inFlight.change(checkpoint, offset, to)
+    }
+    if (isChanged) broker.stats.acknowledged(queue.group, queue.topic, 1)
+    else if (keepsHandle) return notInFlightResponse()
+    return changedResponse(handle, popTime, wallMs + invisibleMs)
+  }
+
+  *gateways(): Iterable<number> {
+    for (const { gateway } of this.broker.store.tables.pops.all())
+      if (gateway !== undefined) yield gateway
+  }
+
+  release(gateway: number): void {
+    this.broker.term.find(Revival)?.release(gateway)
+  }
+
+  #nextReviveQueue(): number {
+    this.#reviveCounter = (this.#reviveCounter + 1) % this.broker.config.values.reviveQueueNum
+    return this.#reviveCounter
+  }
+}
+
+/** Returns whether a job waits for a worker. One that awaits its copy counts as running. */
+function waitsInQueue(checkpoint: PopCheckpoint): boolean {
+  return isReturned(checkpoint) && (checkpoint.destination ?? 'queue') === 'queue'
+}

@@ -1,0 +1,181 @@
+import {
+  DLQ_PREFIX,
+  decodeStoredMessage,
+  getPhysicalOffset,
+  isGroupTopic,
+  RETRY_PREFIX,
+  SENT_BY,
+  SENT_FOR,
+  type SendHeader,
+  type SendId
+} from '../../../protocol/index.ts'
+import type { Connection } from '../../../remoting/index.ts'
+import { APPEND_TIMEOUT_MS, bindSendId, type SendPosition } from '../../../store/index.ts'
+import type { Caller } from '../../core/caller.ts'
+import { deletedTopicOf } from '../../core/deletedTopics.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import type { ProduceContext } from '../../produce/context.ts'
+import { storedSend } from '../../produce/send/storedSend.ts'
+import { type SendOutcome, SendWaiter } from '../../produce/send/waiters.ts'
+import { logicalQueueOf } from '../staticTopics/index.ts'
+import { recallHandle } from '../timers/recallHandle.ts'
+
+type Needs = Pick<ProduceContext, 'platform' | 'config' | 'store' | 'topics'>
+type Responder = SendOutcome & { respond(send: SendWaiter): void }
+
+/** Slots of the cache of accepted ids, a power of 2. */
+const ACCEPTED_SLOTS = 8_192
+
+/**
+ * Responds to the retry of a send with the result of its first attempt. Only an equal `SendId`
+ * makes a send a retry. RocketMQ's clients have none, and keep the UNIQ_KEY of a message object
+ * that is sent again on purpose, so each of their sends is stored.
+ */
+export class RepeatedSends {
+  /** Number of sends that were acknowledged and not stored again, by their evidence. */
+  readonly counts = { send_id: 0, deduplication_key: 0 }
+  readonly #broker: Needs
+  readonly #path: Responder
+  /** The retries whose first attempts are pending, by the functions that wake them. */
+  readonly #waiting = new Map<() => void, SendId>()
+  /**
+   * Direct-mapped cache of this term's accepted ids, which spares the store's linear search. Sends
+   * with a deduplication key are only here: if one is evicted, its successor is sent again.
+   */
+  readonly #accepted = new Float64Array(2 * ACCEPTED_SLOTS)
+  #binds: boolean = false
+
+  constructor(broker: Needs, path: Responder) {
+    this.#broker = broker
+    this.#path = path
+  }
+
+  lead(term: LeaderTerm): void {
+    term.onApplied(() => {
+      for (const [wake, id] of this.#waiting)
+        if (this.#broker.store.findSend(id) !== 'pending') wake()
+    })
+    term.onEnd(() => {
+      this.#accepted.fill(0)
+      for (const wake of this.#waiting.keys()) wake()
+    })
+  }
+
+  /** Binds the id of a header that was just read to an account. Leaders of 0.4.0 do not. */
+  bind(header: SendHeader, account: string): void {
+    if (header.producerId === 0) return
+    this.#binds ||= this.#broker.store.featureLevel.has('boundSendIds')
+    if (this.#binds) bindSendId(header, account)
+  }
+
+  /** Returns whether an earlier attempt of the send is pending or stored. */
+  isKnown(id: SendId): boolean {
+    return id.producerId !== 0 && this.#broker.store.findSend(id) !== null
+  }
+
+  /** Returns whether the send's predecessor is pending or stored. */
+  hasPredecessor(header: SendHeader): boolean {
+    const id = {
+      producerId: header.producerId,
+      sequence: header.sequence + header.predecessorDelta
+    }
+    const at = slotOf(id)
+    const isCached = this.#accepted[at] === id.producerId && this.#accepted[at + 1] === id.sequence
+    return isCached || this.isKnown(id)
+  }
+
+  /** Records an accepted send for `hasPredecessor`. */
+  addAccepted(id: SendId): void {
+    const at = slotOf(id)
+    this.#accepted[at] = id.producerId
+    this.#accepted[at + 1] = id.sequence
+  }
+
+  /**
+   * Responds to a known send. Resolves to `timeout` if its first attempt is still pending, and to
+   * `unusable` if it must be stored again. Rejects with NotLeaderError.
+   */
+  async respond(
+    term: LeaderTerm,
+    header: SendHeader,
+    { connection, account }: Caller
+  ): Promise<'responded' | 'timeout' | 'unusable'> {
+    const { store } = this.#broker
+    if (store.findSend(header) === 'pending') await this.#awaitCommit(header)
+    term.throwIfEnded()
+    const found = store.findSend(header)
+    if (found === 'pending') return 'timeout'
+    const messages = found && (await this.#read(found))
+    term.throwIfEnded()
+    if (messages === null || !isSameSend(messages[0]!, header, account)) return 'unusable'
+    const response = this.#responseOf(messages, header, connection)
+    if (response === null) return 'unusable'
+    this.counts.send_id += 1
+    this.#path.respond(response)
+    return 'responded'
+  }
+
+  /** Waits no longer than the client does for one attempt. Its next one continues to wait. */
+  #awaitCommit(id: SendId): Promise<void> {
+    return new Promise(resolve => {
+      const wake = (): void => {
+        timer.cancel()
+        this.#waiting.delete(wake)
+        resolve()
+      }
+      const timer = this.#broker.platform.clock.after(APPEND_TIMEOUT_MS, wake)
+      this.#waiting.set(wake, id)
+    })
+  }
+
+  /** Resolves to null if a message is deleted or damaged. */
+  async #read({ physicalOffset, messages }: SendPosition): Promise<Buffer[] | null> {
+    const found: Buffer[] = []
+    for (let position = physicalOffset; found.length < messages; ) {
+      const message = await this.#broker.store.lookups.messageAt(position)
+      if (message === null) return null
+      found.push(message)
+      position += message.length
+    }
+    return found
+  }
+
+  /** Returns null if the stored messages would not be delivered for this send. */
+  #responseOf(messages: Buffer[], header: SendHeader, connection: Connection): SendWaiter | null {
+    const { store, config } = this.#broker
+    const bytes = messages[0]!
+    const first = storedSend(bytes, 0)
+    if (first === null || deletedTopicOf(store.tables, bytes) !== null) return null
+    // A check may have rolled it back, because its producer has not begun the local transaction.
+    if (first.isHalf && !store.tables.transactions.has(first.physicalOffset)) return null
+    const { topic, queueId, key: uniqueKey, dueMs } = first
+    const target = { topic, queueId, storedQueueId: queueId }
+    const bytesStored = messages.reduce((sum, { length }) => sum + length, 0)
+    const send = new SendWaiter(this.#path, connection, header, target, bytesStored)
+    send.queueOffset = first.queueOffset
+    send.physicalOffset = first.physicalOffset
+    send.storeTimestamp = first.storeTimestamp
+    send.logical = logicalQueueOf(this.#broker, { topic, queueId, version: header.version })
+    if (header.batch) send.batchPhysicalOffsets = messages.map(each => getPhysicalOffset(each, 0))
+    if (first.isHalf) send.transactionId = uniqueKey
+    const { brokerName } = config.settings
+    if (dueMs !== null) send.recallHandle = recallHandle({ topic, brokerName, dueMs, uniqueKey })
+    return send
+  }
+}
+
+function slotOf({ producerId, sequence }: SendId): number {
+  return 2 * ((producerId + sequence) & (ACCEPTED_SLOTS - 1))
+}
+
+/** Returns whether the send may have stored this message. Clients choose ids, which may collide. */
+function isSameSend(stored: Buffer, header: SendHeader, account: string): boolean {
+  const { bornTimestamp, properties } = decodeStoredMessage(stored)
+  const topic = storedSend(stored, 0)?.topic
+  if (bornTimestamp !== header.bornTimestamp) return false
+  // A retry names its first sender, and may have become a dead letter.
+  if (isGroupTopic(header.topic))
+    return topic === header.topic || topic === header.topic.replace(RETRY_PREFIX, DLQ_PREFIX)
+  const senders = [properties.get(SENT_BY), properties.get(SENT_FOR)]
+  return topic === header.topic && (account === '' || senders.includes(account))
+}

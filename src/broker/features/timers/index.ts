@@ -1,0 +1,25 @@
+import { ON_DISK } from '../../core/families.ts'
+import type { Feature } from '../../core/feature.ts'
+import type { ScheduleContext } from '../../schedule/context.ts'
+import { pinnedTimers } from './pinned.ts'
+import { mayHaveMoved, recallMessage, recordMovedTimers } from './recall.ts'
+import { switchTimerEngine } from './switchEngine.ts'
+import { TimerService } from './timerService.ts'
+
+export { mayHaveMoved, recordMovedTimers, TimerService }
+
+/** Timer messages, which specify their own delivery time. */
+export function timedMessages(
+  broker: ScheduleContext,
+  timers: TimerService
+): Feature<ScheduleContext> {
+  return {
+    handlers: () => ({ ...recallMessage(timers), ...switchTimerEngine }),
+    lead: term => timers.lead(term),
+    pinned: pinnedTimers(broker, timers),
+    metrics: families =>
+      families.gauge('rocketmq_timing_messages', 'Pending timer messages', [
+        [ON_DISK, broker.store.tables.timers.count]
+      ])
+  }
+}

@@ -1,0 +1,39 @@
+import type { Feature } from '../../core/feature.ts'
+import type { ProduceContext } from '../../produce/context.ts'
+import { TransactionCloser } from './endings.ts'
+import { endTransaction } from './endTransaction.ts'
+import { transactionMetrics } from './metrics.ts'
+import { pinnedHalfMessages } from './pinned.ts'
+import { resumeCheck } from './resumeCheck.ts'
+import { TransactionChecks } from './transactionChecks.ts'
+
+/** Transactional messages: commit, rollback, and checks of unresolved transactions. */
+export function transactions(
+  broker: ProduceContext,
+  hide: (stored: Buffer) => Promise<void>
+): Feature<ProduceContext> {
+  const endings = new TransactionCloser(broker)
+  // Without a producer to check them, a group's transactions would be abandoned.
+  broker.producers.isAwaited = group => broker.store.tables.transactionUsage.of(group) > 0
+  broker.config.onChange(changed => {
+    if (changed.some(name => name.startsWith('transaction')))
+      broker.term.find(TransactionChecks)?.refill()
+  })
+  return {
+    handlers: () => ({ ...endTransaction(endings, broker), ...resumeCheck(hide) }),
+    lead: term => term.hold(new TransactionChecks(broker, term, endings)),
+    pinned: pinnedHalfMessages(broker),
+    // They cannot move: a producer ends a transaction by its position in this log.
+    drain: [
+      {
+        stage: 'fenced',
+        async owed() {
+          const count = broker.store.tables.transactions.size
+          const reason = 'a producer of their group must commit them or roll them back'
+          return [{ kind: 'open transactions', subject: '', count, action: 'wait', reason }]
+        }
+      }
+    ],
+    metrics: families => transactionMetrics(broker, families)
+  }
+}

@@ -1,0 +1,331 @@
+/**
+ * Encodes commands and records of pops. A text is u16 length · UTF-8. A queue is text group · text
+ * topic · u32 queue id. The name of a checkpoint is queue · i64 start offset · i64 pop time.
+ *
+ *   take     name · i64 invisible · i64 expected offset · i64 next offset · i64 position · offsets
+ *              · u32 attempt, if any; 0 if there is only a gateway · u32 gateway, if any
+ *   acks     (name · offsets) …
+ *   change   name · i64 offset · i64 new pop time · i64 new invisible · u32 failures, if set
+ *              · u32 gateway, if any; 0 if there is only a job · (u32 attempt or 0 · job), if any
+ *   job      u8 destination, from 1, or 0 · text reason · text stack, if it has failed
+ *   offsets  u8 count · i64 first · u32 distance from the first, for each of the others
+ *
+ *   record   P group 00 topic 00 u32 queue id · i64 start offset · i64 pop time
+ *              → i64 invisible · i64 position · u32 bitmap of unacknowledged messages · offsets
+ *                · (i64 offset · i64 position of its copy) … · (80 · 15 bytes of a job) …
+ *                · (i64 -1 · i64 failures), unless 1
+ */
+import { getInt64, getUint32, InternTable, putInt32, putInt64 } from '../../../protocol/index.ts'
+import type { KeyValueChange } from '../../database/keyValueStore.ts'
+import {
+  JOB_DESTINATIONS,
+  type PopAck,
+  type PopChange,
+  type PopCheckpointRecord,
+  type PopCheckpointRef,
+  type PoppedBatch,
+  type ReturnedJob
+} from './popTypes.ts'
+
+export const POP_RECORD = 'P'
+const RECORD_KEY_TAIL_BYTES = 20
+const RECORD_HEAD_BYTES = 20
+/** Marks the failures among the copies. Older versions ignore the copy of an unknown offset. */
+const FAILURES_OFFSET = -1
+/** Begins each part of a job. To 0.3.0, the part is then the copy of a negative offset. */
+const JOB_PART = 0x80
+const JOB_PART_BYTES = 15
+
+/** A step's acknowledgement is a command of its own, so names repeat for each message. */
+const names = new InternTable(256)
+
+class PopWriter {
+  bytes = Buffer.allocUnsafe(256)
+  at = 0
+
+  text(text: string): void {
+    if (this.#ascii(text)) return
+    const length = Buffer.byteLength(text)
+    this.#reserve(2 + length)
+    this.bytes.writeUInt16BE(length, this.at)
+    this.bytes.write(text, this.at + 2)
+    this.at += 2 + length
+  }
+
+  /** Writes a name without the two native calls of UTF-8. Returns false if it is not ASCII. */
+  #ascii(text: string): boolean {
+    const { length } = text
+    this.#reserve(2 + length)
+    const { bytes, at } = this
+    for (let i = 0; i < length; i++) {
+      const code = text.charCodeAt(i)
+      if (code > 127) return false
+      bytes[at + 2 + i] = code
+    }
+    bytes.writeUInt16BE(length, at)
+    this.at += 2 + length
+    return true
+  }
+
+  u8(value: number): void {
+    this.#reserve(1)
+    this.bytes[this.at++] = value
+  }
+
+  u32(value: number): void {
+    this.#reserve(4)
+    putInt32(this.bytes, this.at, value)
+    this.at += 4
+  }
+
+  i64(value: number): void {
+    this.#reserve(8)
+    putInt64(this.bytes, this.at, value)
+    this.at += 8
+  }
+
+  name(ref: PopCheckpointRef): void {
+    this.text(ref.group)
+    this.text(ref.topic)
+    this.u32(ref.queueId)
+    this.i64(ref.startOffset)
+    this.i64(ref.popTime)
+  }
+
+  offsets(offsets: readonly number[]): void {
+    if (offsets.length > 255) throw new RangeError(`${offsets.length} offsets of a pop, limit 255`)
+    this.u8(offsets.length)
+    if (offsets.length === 0) return
+    const span = offsets.at(-1)! - offsets[0]!
+    if (span >= 2 ** 32) throw new RangeError(`the offsets of a pop span ${span}, limit 2^32`)
+    this.i64(offsets[0]!)
+    for (let i = 1; i < offsets.length; i++) this.u32(offsets[i]! - offsets[0]!)
+  }
+
+  job({ destination, failure }: ReturnedJob): void {
+    this.u8(destination === undefined ? 0 : JOB_DESTINATIONS.indexOf(destination) + 1)
+    this.text(failure?.reason ?? '')
+    this.text(failure?.stack ?? '')
+  }
+
+  end(): Buffer {
+    return this.bytes.subarray(0, this.at)
+  }
+
+  #reserve(more: number): void {
+    if (this.at + more <= this.bytes.length) return
+    const grown = Buffer.allocUnsafe(Math.max(this.bytes.length * 2, this.at + more))
+    this.bytes.copy(grown, 0, 0, this.at)
+    this.bytes = grown
+  }
+}
+
+class PopReader {
+  readonly bytes: Buffer
+  at: number
+
+  constructor(bytes: Buffer, at = 0) {
+    this.bytes = bytes
+    this.at = at
+  }
+
+  get more(): boolean {
+    return this.at < this.bytes.length
+  }
+
+  text(): string {
+    const start = this.at + 2
+    this.at = start + this.bytes.readUInt16BE(this.at)
+    if (this.at > this.bytes.length) throw new RangeError('a name ends beyond its command')
+    return names.text(this.bytes, start, this.at - start)
+  }
+
+  u32(): number {
+    this.at += 4
+    return getUint32(this.bytes, this.at - 4)
+  }
+
+  i64(): number {
+    this.at += 8
+    return getInt64(this.bytes, this.at - 8)
+  }
+
+  name(): PopCheckpointRef {
+    const group = this.text()
+    const topic = this.text()
+    const queueId = this.u32()
+    const startOffset = this.i64()
+    return { group, topic, queueId, startOffset, popTime: this.i64() }
+  }
+
+  offsets(): number[] {
+    const count = this.bytes.readUInt8(this.at++)
+    if (count === 0) return []
+    const first = this.i64()
+    const offsets = [first]
+    for (let i = 1; i < count; i++) offsets.push(first + this.u32())
+    return offsets
+  }
+
+  job(): ReturnedJob {
+    const destination = JOB_DESTINATIONS[this.bytes.readUInt8(this.at++) - 1]
+    const failure = { reason: this.text(), stack: this.text() }
+    return { destination, failure: failure.reason === '' ? undefined : failure }
+  }
+}
+
+export function encodePoppedBatch(take: PoppedBatch): Buffer {
+  const writer = new PopWriter()
+  writer.name(take)
+  writer.i64(take.invisibleMs)
+  writer.i64(take.expectedOffset)
+  writer.i64(take.nextOffset)
+  writer.i64(take.position)
+  writer.offsets(take.offsets)
+  const { attempt, gateway } = take
+  if (attempt !== undefined || gateway !== undefined) writer.u32(attempt ?? 0)
+  if (gateway !== undefined) writer.u32(gateway)
+  return writer.end()
+}
+
+export function decodePoppedBatch(bytes: Buffer): PoppedBatch {
+  const reader = new PopReader(bytes)
+  const name = reader.name()
+  const invisibleMs = reader.i64()
+  const expectedOffset = reader.i64()
+  const nextOffset = reader.i64()
+  const position = reader.i64()
+  const offsets = reader.offsets()
+  const attempt = reader.more ? reader.u32() : undefined
+  const gateway = reader.more ? reader.u32() : undefined
+  return Object.assign(name, {
+    invisibleMs,
+    expectedOffset,
+    nextOffset,
+    position,
+    offsets,
+    attempt,
+    gateway
+  })
+}
+
+export function encodeAcks(acks: readonly PopAck[]): Buffer {
+  const writer = new PopWriter()
+  for (const ack of acks) {
+    writer.name(ack)
+    writer.offsets(ack.offsets)
+  }
+  return writer.end()
+}
+
+export function decodeAcks(bytes: Buffer): PopAck[] {
+  const reader = new PopReader(bytes)
+  const acks: PopAck[] = []
+  while (reader.more) {
+    const { group, topic, queueId, startOffset, popTime } = reader.name()
+    acks.push({ group, topic, queueId, startOffset, popTime, offsets: reader.offsets() })
+  }
+  return acks
+}
+
+export function encodeChange(change: PopChange): Buffer {
+  const writer = new PopWriter()
+  writer.name(change)
+  writer.i64(change.offset)
+  writer.i64(change.newPopTime)
+  writer.i64(change.newInvisibleMs)
+  const { failures, gateway, attempt } = change
+  const isJob = (change.destination ?? change.failure ?? attempt) !== undefined
+  if (failures !== undefined || gateway !== undefined || isJob) writer.u32(failures ?? 1)
+  if (gateway !== undefined || isJob) writer.u32(gateway ?? 0)
+  if (isJob) {
+    writer.u32(attempt ?? 0)
+    writer.job(change)
+  }
+  return writer.end()
+}
+
+export function decodeChange(bytes: Buffer): PopChange {
+  const reader = new PopReader(bytes)
+  const name = reader.name()
+  const offset = reader.i64()
+  const newPopTime = reader.i64()
+  const newInvisibleMs = reader.i64()
+  const failures = reader.more ? reader.u32() : undefined
+  const gateway = reader.more ? reader.u32() : undefined
+  const change = Object.assign(name, { offset, newPopTime, newInvisibleMs, failures, gateway })
+  if (!reader.more) return change
+  const attempt = reader.u32() || undefined
+  return Object.assign(change, { gateway: gateway || undefined, attempt }, reader.job())
+}
+
+/** If `isRemoved` is set, returns the removal of the record. */
+export function encodeCheckpointRecord(
+  record: PopCheckpointRecord,
+  isRemoved: boolean
+): KeyValueChange {
+  const key = recordKey(record)
+  if (isRemoved) return { key, value: null }
+  const writer = new PopWriter()
+  writer.i64(record.invisibleMs)
+  writer.i64(record.position)
+  writer.u32(record.left)
+  writer.offsets(record.offsets)
+  for (const [offset, position] of record.copies ?? []) {
+    writer.i64(offset)
+    writer.i64(position)
+  }
+  if ((record.destination ?? record.failure) !== undefined) {
+    const job = new PopWriter()
+    job.job(record)
+    for (let at = 0; at < job.at || at % JOB_PART_BYTES > 0; at++) {
+      if (at % JOB_PART_BYTES === 0) writer.u8(JOB_PART)
+      writer.u8(at < job.at ? job.bytes[at]! : 0)
+    }
+  }
+  if (record.failures !== undefined) {
+    writer.i64(FAILURES_OFFSET)
+    writer.i64(record.failures)
+  }
+  return { key, value: writer.end() }
+}
+
+export function decodeCheckpointRecord(key: Buffer, value: Buffer): PopCheckpointRecord {
+  const tail = key.length - RECORD_KEY_TAIL_BYTES
+  const [group, topic] = key.toString('utf8', 1, tail - 1).split('\0') as [string, string]
+  const reader = new PopReader(value, RECORD_HEAD_BYTES)
+  const offsets = reader.offsets()
+  const copies: [number, number][] = []
+  const job: Buffer[] = []
+  while (reader.more)
+    if (value[reader.at] !== JOB_PART) copies.push([reader.i64(), reader.i64()])
+    else {
+      reader.at += 1 + JOB_PART_BYTES
+      job.push(value.subarray(reader.at - JOB_PART_BYTES, reader.at))
+    }
+  const failures = copies.at(-1)?.[0] === FAILURES_OFFSET ? copies.pop()![1] : undefined
+  return {
+    group,
+    topic,
+    queueId: getUint32(key, tail),
+    startOffset: getInt64(key, tail + 4),
+    popTime: getInt64(key, tail + 12),
+    invisibleMs: getInt64(value, 0),
+    position: getInt64(value, 8),
+    left: getUint32(value, 16),
+    offsets,
+    ...(failures === undefined ? {} : { failures }),
+    ...(copies.length === 0 ? {} : { copies }),
+    ...(job.length === 0 ? {} : new PopReader(Buffer.concat(job)).job())
+  }
+}
+
+function recordKey(ref: PopCheckpointRef): Buffer {
+  const names = Buffer.from(`${POP_RECORD}${ref.group}\0${ref.topic}\0`)
+  const key = Buffer.alloc(names.length + RECORD_KEY_TAIL_BYTES)
+  names.copy(key)
+  putInt32(key, names.length, ref.queueId)
+  putInt64(key, names.length + 4, ref.startOffset)
+  putInt64(key, names.length + 12, ref.popTime)
+  return key
+}

@@ -1,0 +1,78 @@
+/** The store's hook for `src/tiered`, which is loaded only if the broker has a bucket. */
+import type { Logger, Platform } from '../../../platform/index.ts'
+import type { Entry, RaftNode, SavedState } from '../../../raft/index.ts'
+import type { Checkpoints } from '../../checkpoint/checkpoint.ts'
+import type { StoreCounters } from '../../counters.ts'
+import type { FeatureLevel } from '../../featureLevel.ts'
+import type { KeyIndex } from '../../keys/keyIndex.ts'
+import type { Machine } from '../../machine.ts'
+import type { QueueFiles } from '../../queues/queueFiles.ts'
+import type { QueueTable } from '../../queues/queueTable.ts'
+import type { BucketReader, WholeLog, WholeLogHost } from '../../read/wholeLog.ts'
+import type { CommandResult } from '../../state/types.ts'
+import type { StoreClock } from '../../storeClock.ts'
+import type { Command } from '../../tables/commands.ts'
+import type { TrimVerifier } from './tieredRetention.ts'
+
+export interface TieredHost extends Omit<WholeLogHost, 'bucket'> {
+  readonly platform: Platform
+  readonly logger: Logger
+  readonly directory: string
+  readonly segmentBytes: number
+  readonly delayLevelsMs: readonly number[]
+  readonly queues: QueueTable
+  readonly files: QueueFiles
+  readonly index: KeyIndex | null
+  readonly machine: Machine
+  readonly checkpoints: Checkpoints
+  readonly counters: StoreCounters
+  readonly storeClock: StoreClock
+  readonly featureLevel: FeatureLevel
+  readonly whole: WholeLog
+  node(): RaftNode
+  /**
+   * Like `WritableStore.execute`, but rejects with NotLeaderError unless this is Raft term `term`.
+   */
+  execute(command: Command, term: number): Promise<CommandResult>
+  saveState(path: string): Promise<SavedState>
+}
+
+/** The status of tiered storage on this member. */
+export interface TieredStatus {
+  /** Time since the uploads were last caught up, ms; 0 unless this member is the leader. */
+  readonly behindMs: number
+  /** Reasons for persistent failures; null while the task succeeds. */
+  readonly uploadProblem: string | null
+  readonly removalProblem: string | null
+  readonly indexProblem: string | null
+  /** The reason why a read failed in the last minute; null if none did. */
+  readonly readProblem: string | null
+  /**
+   * The reason why the object store failed the probe; null if it passed or is still being probed.
+   */
+  readonly probeProblem: string | null
+  /** Describes the stored objects that the leader has found missing or damaged; null if none. */
+  readonly lostObjects: string | null
+  /** Totals since the store was opened, by kind of request. */
+  readonly requests: ReadonlyMap<string, RequestCounts>
+}
+
+export interface RequestCounts {
+  done: number
+  failed: number
+  bytes: number
+}
+
+export interface TieredStore {
+  readonly reader: BucketReader
+  readonly status: TieredStatus
+  readonly verifier: TrimVerifier
+  /** Yields the bucket's entries in [from, to) of one segment. Rejects if it may have more. */
+  copies(from: number, to: number): AsyncGenerator<Entry, void>
+  start(): void
+  /** Resolves when it no longer uses the store. */
+  stop(): Promise<void>
+}
+
+/** Called for each opening of the store. */
+export type OpenTieredStore = (host: TieredHost) => TieredStore
