@@ -233,6 +233,8 @@ export interface KeyHolder {
   readonly message: Message
   readonly fromMs: number
   readonly byMs: number
+  /** `Environment.wraps` at that time. A wrap deletes the key, even if its message is relocated. */
+  readonly wraps: number
 }
 
 export class Topic {

@@ -96,9 +96,10 @@ export const send = command(
     }
     // Retention keeps a key only for the window of its first send.
     const isUsed = first !== undefined && endMs - first.fromMs < withinMs
-    check(!isUsed || first.message.mayBeGone, `${name} duplicates ${first?.message.name}`)
+    const isKept = isUsed && !first.message.mayBeGone && environment.wraps === first.wraps
+    check(!isKept, `${name} duplicates ${first?.message.name}`)
     if (deduplication !== null) {
-      const holder = { message, fromMs: startMs, byMs: endMs }
+      const holder = { message, fromMs: startMs, byMs: endMs, wraps: environment.wraps }
       const holders = topic.holdersByGroup.get(deduplication) ?? new Map()
       topic.deduplicated.set(deduplication, holder)
       topic.holdersByGroup.set(deduplication, holders.set(result.queue.brokerName, holder))

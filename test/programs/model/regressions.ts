@@ -148,5 +148,16 @@ export const FOUND: Readonly<Record<string, Scenario>> = {
       send({ deduplication: 'd0', withinMs: 3_000 }),
       send({ deduplication: 'd0' })
     ]
+  },
+  'a full disk ends the deduplication window of a delayed message that it relocates': {
+    kinds: ['compacted'],
+    members: 1,
+    hasDefaults: true,
+    timing: 5_858,
+    steps: [
+      send({ delay: 'long', deduplication: 'd1' }),
+      ['trim', {}],
+      send({ deduplication: 'd1' })
+    ]
   }
 }
