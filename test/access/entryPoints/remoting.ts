@@ -73,7 +73,7 @@ function byRequests(...families: Family[]): Way['causes'] {
 }
 
 export const direct: Way = {
-  sources: ['broker/produce/send/', 'broker/features/reply/', 'broker/consume/retry/resend.ts'],
+  sources: ['broker/produce/send/', 'broker/features/reply/', 'broker/features/retry/resend.ts'],
   without: {},
   causes: byRequests(...AT_BROKERS, 'nameServers'),
   cannot: OF_SERVERS,

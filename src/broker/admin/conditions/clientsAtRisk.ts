@@ -1,8 +1,8 @@
 import { LanguageCode, OWN_LANGUAGE, RETRY_PREFIX } from '../../../protocol/index.ts'
 import type { ClusterContext } from '../../cluster/context.ts'
-import { readsByPop } from '../../metadata/assignment/index.ts'
+import { readsByPop } from '../../features/assignment/index.ts'
+import { isPulled } from '../../features/workers/pullers.ts'
 import { type ClientInfo, type ConsumerGroup, isSameFilter } from '../../metadata/clients/index.ts'
-import { isPulled } from '../../metadata/clients/pullers.ts'
 import { SKIPPED_BY_FILTER } from '../../metadata/groups/index.ts'
 
 /** Maximum number of clients that are named for one risk. */

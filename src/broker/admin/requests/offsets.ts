@@ -17,12 +17,12 @@ import type { Caller, Handlers } from '../../core/handler.ts'
 import { endingBatches, type Reset } from '../../features/delivery/index.ts'
 import { quotaResponse } from '../../features/quotas/index.ts'
 import { isStatic, type StaticTopic } from '../../features/staticTopics/index.ts'
+import { logicalOffsetsByTime, storeLogicalOffsets } from '../../features/staticTopics/reset.ts'
 import { unfinishedOffset, withRecordedMove } from '../../metadata/groups/index.ts'
 import { storedOffset } from '../../metadata/offsets/index.ts'
 import { queueCount } from '../../metadata/topics/index.ts'
 import type { AdminContext } from '../context.ts'
 import { success, systemError } from './rejections.ts'
-import { logicalOffsetsByTime, storeLogicalOffsets } from './staticReset.ts'
 
 /** An offset takes about 15 bytes of a response, whereas a queue's statistics take 150 or more. */
 const OFFSETS_PER_QUEUE_OF_STATS = 10

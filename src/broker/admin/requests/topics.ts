@@ -25,6 +25,7 @@ import { Placements } from '../../features/clusterMetadata/placements.ts'
 import { otherPlacements } from '../../features/clusterMetadata/storedPlacements.ts'
 import { gatewayValues } from '../../features/gateways/quotas.ts'
 import { isStatic, mappingDetailOf, type StaticTopic } from '../../features/staticTopics/index.ts'
+import { updateStaticTopic } from '../../features/staticTopics/update.ts'
 import { removeDeliveryRecords, removePreSubscriptions } from '../../metadata/groups/index.ts'
 import { shownRange } from '../../metadata/offsets/index.ts'
 import { isLiteParent, ownerOfGroupName, queueCount } from '../../metadata/topics/index.ts'
@@ -37,7 +38,6 @@ import {
   systemTopicText,
   topicUnknown
 } from './rejections.ts'
-import { updateStaticTopic } from './staticTopic.ts'
 import {
   noSuchTopic,
   putTopic,

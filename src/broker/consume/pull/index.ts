@@ -3,8 +3,8 @@ import { isRollingBack } from '../../features/migration/migrationState.ts'
 import type { ConsumeContext } from '../context.ts'
 import { PullPath } from './pullPath.ts'
 
+export { notifyMembers, PullMode } from '../../features/delivery/pullMode.ts'
 export { PullHolds } from './holds.ts'
-export { notifyMembers, PullMode } from './pullMode.ts'
 export { PullPath }
 
 /** Pulls, and the long polling of those that find nothing. */

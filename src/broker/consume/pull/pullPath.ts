@@ -24,6 +24,7 @@ import {
 import type { Connection } from '../../../remoting/index.ts'
 import { type PullResult, PullStatus, REPAIR_TIMEOUT_MS } from '../../../store/index.ts'
 import type { Handle, Handlers } from '../../core/handler.ts'
+import { SkippedMessages } from '../../features/changedFilters/skippedMessages.ts'
 import { FollowerReads } from '../../features/followerReads/followerReads.ts'
 import { flowOf, quotaResponse } from '../../features/quotas/index.ts'
 import {
@@ -43,7 +44,6 @@ import { reservationFor } from './pullMemory.ts'
 import { QueriedSubscriptions } from './queriedSubscriptions.ts'
 import { BACKLOG_BUDGET_MS, PullScheduler, TAIL_BUDGET_MS } from './scheduler.ts'
 import { ServingHost } from './servingHost.ts'
-import { SkippedMessages } from './skippedMessages.ts'
 
 type Needs = Pick<
   ConsumeContext,

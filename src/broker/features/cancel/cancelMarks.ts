@@ -25,10 +25,10 @@ import type { Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import { queryOtherMembers } from '../../metadata/clients/consumerIds.ts'
-import { hasForeignPullers } from '../../metadata/clients/pullers.ts'
 import { mayHaveRun } from '../../metadata/groups/index.ts'
 import type { ScheduleContext } from '../../schedule/context.ts'
 import { markerName, markerRecord, wasCancelled } from '../deduplication/markers.ts'
+import { hasForeignPullers } from '../workers/pullers.ts'
 import type { Copy } from './copies.ts'
 
 /** Quota for cancellation marks, in characters. One takes about 12. */

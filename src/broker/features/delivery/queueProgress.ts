@@ -7,9 +7,9 @@ import {
 import type { PopQueueRef } from '../../../store/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
 import type { Yielder } from '../../core/largeResponses.ts'
-import { changePrefetched } from '../../metadata/clients/pullers.ts'
 import { isPreSubscribed } from '../../metadata/groups/index.ts'
 import { isStatic } from '../staticTopics/index.ts'
+import { changePrefetched } from '../workers/pullers.ts'
 import {
   type GroupProgress,
   type Lag,

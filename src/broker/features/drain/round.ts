@@ -24,7 +24,7 @@ import {
 import type { AdminContext } from '../../admin/context.ts'
 import { ownRecord, recordedGroups } from '../../cluster/registration/storedGroups.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { queryRoute } from '../../metadata/assignment/routes.ts'
+import { queryRoute } from '../assignment/routes.ts'
 import { isStatic, ownerOfWaiting } from '../staticTopics/mapping.ts'
 import { encodeMoved } from './movedMessages.ts'
 import type { Destination, Drain } from './step.ts'

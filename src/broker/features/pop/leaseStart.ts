@@ -2,9 +2,9 @@ import { BoundedMap, KeyedMutex } from '../../../platform/index.ts'
 import type { TopicSettings } from '../../../store/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { hasForeignPullers, isPulled } from '../../metadata/clients/pullers.ts'
 import { leasedGroups, recordRedelivery, recordSkips } from '../../metadata/groups/index.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
+import { hasForeignPullers, isPulled } from '../workers/pullers.ts'
 import type { PopReader } from './popReader.ts'
 
 /** Time after a pop without leases for which its group is assumed to have such a member, ms. */

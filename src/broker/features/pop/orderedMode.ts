@@ -15,7 +15,7 @@ import {
   type TopicSettings
 } from '../../../store/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
-import { readsByPop } from '../../metadata/assignment/index.ts'
+import { readsByPop } from '../assignment/index.ts'
 import type {
   DeliveryMode,
   InvisibleChange,

@@ -6,11 +6,11 @@ import {
   type TopicSettings
 } from '../../../store/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
-import { isLeftToPullers } from '../../metadata/clients/pullers.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import { hasOtherFilters, RECHECK_MS } from '../delivery/recipients.ts'
 import { nextOffsetOf, retryQueuesOf } from '../delivery/remainingRetries.ts'
+import { isLeftToPullers } from '../workers/pullers.ts'
 import { PopReader } from './popReader.ts'
 import { WaitingJobs } from './waitingJobs.ts'
 

@@ -14,13 +14,13 @@ import {
 import type { ConsumeContext } from '../../consume/context.ts'
 import { storeOnce } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { readsByPop } from '../../metadata/assignment/index.ts'
-import { hasForeignPullers, isPulled } from '../../metadata/clients/pullers.ts'
 import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import { FailedMessages } from '../../produce/failed/index.ts'
 import { copyForTopic } from '../../produce/validation/delivery.ts'
+import { readsByPop } from '../assignment/index.ts'
 import type { PopPolls } from '../delivery/polls.ts'
 import { nextOffsetOf, queuesOf } from '../delivery/remainingRetries.ts'
+import { hasForeignPullers, isPulled } from '../workers/pullers.ts'
 
 const CHECK_MS = 5_000
 const MS_PER_HOUR = 3_600_000

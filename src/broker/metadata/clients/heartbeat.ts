@@ -10,12 +10,12 @@ import {
 import { clientOf } from '../../core/caller.ts'
 import type { Caller, Handlers } from '../../core/handler.ts'
 import { type FilterCache, SQL92, SqlFilter } from '../../features/sqlFilter/index.ts'
+import { hasForeignPullers } from '../../features/workers/pullers.ts'
 import type { MetadataContext } from '../context.ts'
 import { endLeasing } from '../groups/index.ts'
 import { LimitReachedError } from '../topics/index.ts'
 import { idRejection, ownerElsewhere } from './clientIds.ts'
 import { isOwnClient, nameCharactersMax, type Registrant } from './clientInfo.ts'
-import { hasForeignPullers } from './pullers.ts'
 import {
   isTagType,
   type Subscription,

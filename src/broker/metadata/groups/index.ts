@@ -6,15 +6,6 @@ export {
   recordRedelivery,
   unfinishedOffset
 } from '../../features/pop/leasedGroups.ts'
-export { ABORTED, abortFailure, abortsOf } from './abortedJobs.ts'
-export {
-  isPreSubscribed,
-  preSubscriptions,
-  removePreSubscriptions
-} from './awaitedTopics.ts'
-export { ForbiddenReads } from './forbiddenReads.ts'
-export { GroupActivity } from './groupActivity.ts'
-export { GroupService } from './groupService.ts'
 export {
   ackCommands,
   countSkipped,
@@ -25,6 +16,15 @@ export {
   SKIPPED_BY_FILTER,
   skipOf,
   withRecordedMove
-} from './skippedOffsets.ts'
+} from '../../features/pop/skippedOffsets.ts'
+export { ABORTED, abortFailure, abortsOf } from '../../features/workers/abortedJobs.ts'
+export {
+  isPreSubscribed,
+  preSubscriptions,
+  removePreSubscriptions
+} from './awaitedTopics.ts'
+export { ForbiddenReads } from './forbiddenReads.ts'
+export { GroupActivity } from './groupActivity.ts'
+export { GroupService } from './groupService.ts'
 export { ADDED_TOPICS, isHeadInMemory, precedesTopic } from './startOffset.ts'
 export { isDefault, newGroup } from './unusedGroups.ts'

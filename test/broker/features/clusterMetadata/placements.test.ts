@@ -2,12 +2,12 @@
 
 import t from 'tap'
 import { RegistrationRequests } from '../../../../src/broker/cluster/registration/requests.ts'
+import { SubscribeRoutes } from '../../../../src/broker/features/assignment/routes.ts'
 import {
   DELETIONS,
   PLACEMENTS
 } from '../../../../src/broker/features/clusterMetadata/storedPlacements.ts'
 import type { Broker } from '../../../../src/broker/index.ts'
-import { SubscribeRoutes } from '../../../../src/broker/metadata/assignment/routes.ts'
 import { newTopic } from '../../../../src/broker/metadata/topics/index.ts'
 import { Admin, connect, publishQueues, topic } from '../../../../src/client/index.ts'
 import {

@@ -8,7 +8,7 @@ import {
   TopicPerm,
   TopicRouteData
 } from '../../../protocol/index.ts'
-import type { MetadataContext } from '../context.ts'
+import type { MetadataContext } from '../../metadata/context.ts'
 
 type Needs = Pick<MetadataContext, 'platform' | 'config' | 'client' | 'topics'>
 

@@ -1,9 +1,14 @@
 import { responseTo } from '../../../protocol/index.ts'
+import type { AdminContext } from '../../admin/context.ts'
+import { changeFailed, invalidParameter } from '../../admin/requests/rejections.ts'
+import {
+  putTopic,
+  requestedTopic,
+  topicRejection,
+  topicSettingsOf
+} from '../../admin/requests/topicSettings.ts'
 import type { Handlers } from '../../core/handler.ts'
-import { mappingProblem, mergedMapping } from '../../features/staticTopics/index.ts'
-import type { AdminContext } from '../context.ts'
-import { changeFailed, invalidParameter } from './rejections.ts'
-import { putTopic, requestedTopic, topicRejection, topicSettingsOf } from './topicSettings.ts'
+import { mappingProblem, mergedMapping } from './index.ts'
 
 /**
  * UPDATE_AND_CREATE_STATIC_TOPIC (513, 5.0): creates a topic with logical queues, or moves them.

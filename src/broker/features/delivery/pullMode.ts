@@ -11,26 +11,15 @@ import {
   Version,
   versionName
 } from '../../../protocol/index.ts'
+import type { ConsumeContext } from '../../consume/context.ts'
 import type { Yielder } from '../../core/largeResponses.ts'
-import type {
-  BlockingFailure,
-  Lag,
-  MessageState,
-  QueuePosition,
-  Reset,
-  Tracked
-} from '../../features/delivery/mode.ts'
-import {
-  QueueProgress,
-  queuePositionOf,
-  storeOffsets
-} from '../../features/delivery/queueProgress.ts'
-import type { ReportService } from '../../features/workers/index.ts'
-import { readsByPop } from '../../metadata/assignment/index.ts'
 import { isOwnClient } from '../../metadata/clients/clientInfo.ts'
 import type { ClientInfo } from '../../metadata/clients/index.ts'
-import { changePrefetched } from '../../metadata/clients/pullers.ts'
-import type { ConsumeContext } from '../context.ts'
+import { readsByPop } from '../assignment/index.ts'
+import type { ReportService } from '../workers/index.ts'
+import { changePrefetched } from '../workers/pullers.ts'
+import type { BlockingFailure, Lag, MessageState, QueuePosition, Reset, Tracked } from './mode.ts'
+import { QueueProgress, queuePositionOf, storeOffsets } from './queueProgress.ts'
 
 /** Groups that pull. Their connected members keep the offsets, and commit them to the broker. */
 export class PullMode extends QueueProgress {

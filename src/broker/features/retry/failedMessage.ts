@@ -14,10 +14,10 @@ import {
   type StoredMessage
 } from '../../../protocol/index.ts'
 import { DeliveryPool } from '../../../store/index.ts'
-import { relocatedPosition } from '../../features/delivery/acks.ts'
-import { MigrationValue } from '../../features/migration/migrationState.ts'
+import type { ConsumeContext } from '../../consume/context.ts'
 import { hasForked } from '../../metadata/offsets/index.ts'
-import type { ConsumeContext } from '../context.ts'
+import { relocatedPosition } from '../delivery/acks.ts'
+import { MigrationValue } from '../migration/migrationState.ts'
 
 type Request = RequestOf<'CONSUMER_SEND_MSG_BACK'>
 type Needs = Pick<ConsumeContext, 'store' | 'consumers'>

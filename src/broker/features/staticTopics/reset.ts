@@ -9,9 +9,9 @@ import {
   responseHeader
 } from '../../../protocol/index.ts'
 import { type Caller, handlersOf } from '../../core/handler.ts'
-import { type StaticTopic, withStaticTopics } from '../../features/staticTopics/index.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
 import { offsetHandlers } from '../../metadata/offsets/index.ts'
+import { type StaticTopic, withStaticTopics } from './index.ts'
 
 const handlers = withStaticTopics(offsetHandlers)
 

@@ -13,12 +13,12 @@ import {
 } from '../../../protocol/index.ts'
 import { REQUEST_MODES, type RequestMode, type TopicSettings } from '../../../store/index.ts'
 import type { Handlers } from '../../core/handler.ts'
-import { type MetadataKind, valueKind } from '../../features/clusterMetadata/index.ts'
-import { isStatic } from '../../features/staticTopics/index.ts'
 // Imported from its file: that folder's index.ts exports handlers, which need the context.
-import { consumerIds } from '../clients/consumerIds.ts'
-import { hasForeignPullers } from '../clients/pullers.ts'
-import type { MetadataContext } from '../context.ts'
+import { consumerIds } from '../../metadata/clients/consumerIds.ts'
+import type { MetadataContext } from '../../metadata/context.ts'
+import { type MetadataKind, valueKind } from '../clusterMetadata/index.ts'
+import { isStatic } from '../staticTopics/index.ts'
+import { hasForeignPullers } from '../workers/pullers.ts'
 import { assign } from './allocate.ts'
 import { SubscribeRoutes } from './routes.ts'
 

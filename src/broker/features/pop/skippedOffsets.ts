@@ -18,7 +18,7 @@ import {
   leasedGroups,
   recordRedelivery,
   unfinishedOffset
-} from '../../features/pop/leasedGroups.ts'
+} from './leasedGroups.ts'
 
 /**
  * `beforeStart`: the group began after them. `skipped`: an operator moved its offset past them.

@@ -8,12 +8,12 @@ import {
   responseTo
 } from '../../../protocol/index.ts'
 import { CLUSTER, passesFilter } from '../../../store/index.ts'
+import type { ConsumeContext } from '../../consume/context.ts'
+import type { Pull } from '../../consume/pull/pull.ts'
 import type { Handlers } from '../../core/handler.ts'
-import { MemberFilter, selects } from '../../features/sqlFilter/index.ts'
 import { differingSubscribers } from '../../metadata/clients/index.ts'
 import { keysOf, SKIPPED_BY_FILTER } from '../../metadata/groups/index.ts'
-import type { ConsumeContext } from '../context.ts'
-import type { Pull } from './pull.ts'
+import { MemberFilter, selects } from '../sqlFilter/index.ts'
 
 type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'consumers' | 'members' | 'term'>
 

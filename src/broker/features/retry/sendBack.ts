@@ -20,13 +20,12 @@ import {
 } from '../../../protocol/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
 import { CLUSTER, StoreError, TOPIC_NAME_BYTES_MAX } from '../../../store/index.ts'
+import type { ConsumeContext } from '../../consume/context.ts'
 import { type Caller, clientOf } from '../../core/caller.ts'
 import { awaitsDeletion, deletedTopicOf } from '../../core/deletedTopics.ts'
 import type { Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { withReservation } from '../../core/reserving.ts'
-import { messageRejection } from '../../features/accounts/auth/index.ts'
-import { type AccountUsage, quotaResponse, untilReadable } from '../../features/quotas/index.ts'
 import { abortFailure } from '../../metadata/groups/index.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import {
@@ -35,7 +34,8 @@ import {
   FailedMessages,
   retryDelayLevel
 } from '../../produce/failed/index.ts'
-import type { ConsumeContext } from '../context.ts'
+import { messageRejection } from '../accounts/auth/index.ts'
+import { type AccountUsage, quotaResponse, untilReadable } from '../quotas/index.ts'
 import { loadFailedMessage } from './failedMessage.ts'
 import { RepeatedRequests } from './repeatedRequests.ts'
 
