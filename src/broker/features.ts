@@ -43,6 +43,7 @@ import {
   scheduledStep,
   TopicsStep
 } from './features/drain/index.ts'
+import { FailedMessages } from './features/failed/index.ts'
 import { gatewayHandlers } from './features/gateways/index.ts'
 import { KeyedMode } from './features/keyed/index.ts'
 import { LiteService } from './features/lite/index.ts'
@@ -59,7 +60,6 @@ import { clientHandlers } from './metadata/clients/index.ts'
 import { groupCleanup } from './metadata/groups/groupCleanup.ts'
 import { lockHandlers } from './metadata/locks/index.ts'
 import { offsetHandlers } from './metadata/offsets/index.ts'
-import { FailedMessages } from './produce/failed/index.ts'
 import { SendPath, sending } from './produce/send/index.ts'
 
 /** The features of one broker, and the parts of them that its shared services need. */

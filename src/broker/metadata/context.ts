@@ -1,7 +1,7 @@
 import type { CoreContext } from '../core/context.ts'
+import type { OtherGroups } from '../features/forwarding/otherGroups.ts'
 import type { ActingLocks } from '../features/slaves/actingLocks.ts'
 import type { FilterCache } from '../features/sqlFilter/index.ts'
-import type { OtherGroups } from '../features/staticTopics/otherGroups.ts'
 // Imported from their files: the index.ts of these folders exports handlers, which need this type.
 import type { ConsumerTable } from './clients/consumers.ts'
 import type { ProducerTable } from './clients/producers.ts'

@@ -12,7 +12,7 @@ import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { SendRejection } from '../../produce/validation/index.ts'
 import type { ScheduleContext } from '../../schedule/context.ts'
 import { markerName, markerRecord } from '../deduplication/markers.ts'
-import { forwardIfQueueMoved } from '../staticTopics/lateMessages.ts'
+import { forwardIfQueueMoved } from '../forwarding/lateMessages.ts'
 import { checkOwner, isSuspended } from './jobAccess.ts'
 import {
   accountOf,

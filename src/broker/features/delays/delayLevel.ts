@@ -2,9 +2,9 @@ import { SystemTopic } from '../../../protocol/index.ts'
 import { dropIfHidden, type MessageInput, type QueueUnit, subjectIn } from '../../../store/index.ts'
 import { AT_ONCE, type DueJob, DueWork, NEVER, RETRY_MS } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { asTimerMessage, deliveryAt, readPending } from '../../produce/validation/delivery.ts'
 import type { ScheduleContext } from '../../schedule/context.ts'
 import { relocatedMarker } from '../deduplication/markers.ts'
+import { asTimerMessage, deliveryAt, readPending } from '../pending/delivery.ts'
 import type { PostponedDelays } from './postponed.ts'
 
 type Needs = Pick<

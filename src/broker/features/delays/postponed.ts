@@ -1,8 +1,8 @@
 import { CLUSTER, numberLists, ValueMap } from '../../../store/index.ts'
 import { AT_ONCE, type DueJob, DueWork, NEVER } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { deliveryAt } from '../../produce/validation/delivery.ts'
 import type { ScheduleContext } from '../../schedule/context.ts'
+import { deliveryAt } from '../pending/delivery.ts'
 
 type Needs = Pick<
   ScheduleContext,

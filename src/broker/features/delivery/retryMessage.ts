@@ -22,7 +22,7 @@ import {
   storedTopicOf,
   writeStoredMessage
 } from '../../../protocol/index.ts'
-import { earlierFailures } from '../../produce/failed/index.ts'
+import { earlierFailures } from '../failed/index.ts'
 
 /** Space that the longest reason takes in the properties, with the reserve, bytes. */
 const REASON_BYTES_MAX = 4_096

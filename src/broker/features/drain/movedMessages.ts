@@ -35,8 +35,8 @@ import { storeOnce } from '../../core/due/index.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { newTopic } from '../../metadata/topics/index.ts'
-import { copyForTopic } from '../../produce/validation/delivery.ts'
 import { markerRecord } from '../deduplication/markers.ts'
+import { copyForTopic } from '../pending/delivery.ts'
 import type { Drain } from './step.ts'
 
 /** The messages of the last batch, by `kind@source`. A source that has failed repeats them. */

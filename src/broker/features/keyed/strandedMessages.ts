@@ -4,8 +4,8 @@ import type { ConsumeContext } from '../../consume/context.ts'
 import { type DueJob, DueWork, NEVER } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
-import { copyForTopic } from '../../produce/validation/delivery.ts'
 import { queuesOf } from '../delivery/remainingRetries.ts'
+import { copyForTopic } from '../pending/delivery.ts'
 
 const POLL_MS = 1_000
 

@@ -11,9 +11,9 @@ import type { CoreContext } from '../../core/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { originIdOf } from '../../core/originId.ts'
 import { meanSize, type PinnedMessages, SIZE_SAMPLES } from '../../core/pinned.ts'
-import { copyForTopic } from '../../produce/validation/delivery.ts'
 import { stepName } from '../completion/stepName.ts'
 import { findMarker, mayHaveMarker, newestMarkers } from '../deduplication/markers.ts'
+import { copyForTopic } from '../pending/delivery.ts'
 import { positionOf } from './inFlight.ts'
 
 /** Maximum number of markers that move with a job. Messages with one id share their name. */

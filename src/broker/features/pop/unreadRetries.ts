@@ -15,11 +15,11 @@ import type { ConsumeContext } from '../../consume/context.ts'
 import { storeOnce } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
-import { FailedMessages } from '../../produce/failed/index.ts'
-import { copyForTopic } from '../../produce/validation/delivery.ts'
 import { readsByPop } from '../assignment/index.ts'
 import type { PopPolls } from '../delivery/polls.ts'
 import { nextOffsetOf, queuesOf } from '../delivery/remainingRetries.ts'
+import { FailedMessages } from '../failed/index.ts'
+import { copyForTopic } from '../pending/delivery.ts'
 import { hasForeignPullers, isPulled } from '../workers/pullers.ts'
 
 const CHECK_MS = 5_000

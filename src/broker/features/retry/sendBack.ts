@@ -28,13 +28,8 @@ import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { withReservation } from '../../core/reserving.ts'
 import { abortFailure } from '../../metadata/groups/index.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
-import {
-  earlierFailures,
-  type Failed,
-  FailedMessages,
-  retryDelayLevel
-} from '../../produce/failed/index.ts'
 import { messageRejection } from '../accounts/auth/index.ts'
+import { earlierFailures, type Failed, FailedMessages, retryDelayLevel } from '../failed/index.ts'
 import { type AccountUsage, quotaResponse, untilReadable } from '../quotas/index.ts'
 import { loadFailedMessage } from './failedMessage.ts'
 import { RepeatedRequests } from './repeatedRequests.ts'

@@ -15,10 +15,10 @@ import type { Caller } from '../../core/caller.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { ProduceContext } from '../../produce/context.ts'
-import { storedSend } from '../../produce/send/storedSend.ts'
 import { type SendOutcome, SendWaiter } from '../../produce/send/waiters.ts'
 import { logicalQueueOf } from '../staticTopics/index.ts'
 import { recallHandle } from '../timers/recallHandle.ts'
+import { storedSend } from './storedSend.ts'
 
 type Needs = Pick<ProduceContext, 'platform' | 'config' | 'store' | 'topics'>
 type Responder = SendOutcome & { respond(send: SendWaiter): void }

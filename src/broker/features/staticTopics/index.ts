@@ -1,5 +1,10 @@
-export { forwardToGroup, forwardToOwner } from './forward.ts'
-export { FORWARDED_FROM, ForwardDeduplicator, forwardedMessageOf } from './lateArrivals.ts'
+export { forwardToGroup, forwardToOwner } from '../forwarding/forward.ts'
+export {
+  FORWARDED_FROM,
+  ForwardDeduplicator,
+  forwardedMessageOf
+} from '../forwarding/lateArrivals.ts'
+export { OtherGroups } from '../forwarding/otherGroups.ts'
 export {
   isLogical,
   isStatic,
@@ -11,7 +16,6 @@ export {
   writableSegmentOf
 } from './mapping.ts'
 export { withStaticTopics } from './offsets.ts'
-export { OtherGroups } from './otherGroups.ts'
 export { StaticPulls } from './pulls.ts'
 export { logicalResponse, type QueuePart } from './queuePart.ts'
 export { logicalQueueOf, offsetSentTo, type SentTo, targetOfSend } from './sends.ts'

@@ -18,7 +18,13 @@ import {
 } from '../../../protocol/index.ts'
 import { type Caller, type Handle, type Handlers, wrapped } from '../../core/handler.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
-import { endOf, forwardToOwner, querySegment, type SegmentFields, unknownQueue } from './forward.ts'
+import {
+  endOf,
+  forwardToOwner,
+  querySegment,
+  type SegmentFields,
+  unknownQueue
+} from '../forwarding/forward.ts'
 import { isLogical, type StaticTopic, segmentsOf } from './mapping.ts'
 
 /** A request about a logical queue that this group leads. */

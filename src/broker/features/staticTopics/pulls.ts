@@ -20,7 +20,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { Caller } from '../../core/caller.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
-import { endOf, forwardToOwner, querySegment, unknownQueue } from './forward.ts'
+import { endOf, forwardToOwner, querySegment, unknownQueue } from '../forwarding/forward.ts'
 import { type StaticTopic, segmentsOf } from './mapping.ts'
 import { logicalResponse, type QueuePart } from './queuePart.ts'
 

@@ -8,7 +8,7 @@ import {
   withFields
 } from '../../../protocol/index.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
-import { type ForwardContext, forwardToOwner, unknownQueue } from './forward.ts'
+import { type ForwardContext, forwardToOwner, unknownQueue } from '../forwarding/forward.ts'
 import { isLogical, ownersOf, type StaticTopic, segmentsOf } from './mapping.ts'
 
 /** The logical queue to which a message is sent, for the response to its producer. */

@@ -5,7 +5,7 @@ import {
   MessageProperty
 } from '../../../protocol/index.ts'
 import type { Store, TimerRef } from '../../../store/index.ts'
-import { withoutLevelTime } from '../../produce/validation/delivery.ts'
+import { withoutLevelTime } from '../pending/delivery.ts'
 import { dueTime } from './timedSend.ts'
 
 /** Maximum number of timers inspected at once. */

@@ -6,15 +6,15 @@ import {
 import type { MessageInput, Store, TimerRef } from '../../../store/index.ts'
 import { AT_ONCE, type DueJob, DueWork, type Mark, NEVER, RETRY_MS } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import { pairText } from '../../produce/validation/propertyScan.ts'
+import type { ScheduleContext } from '../../schedule/context.ts'
+import { relocatedMarker } from '../deduplication/markers.ts'
 import {
   deliveryAt,
   readPending,
   relocatedTimerMessage,
   withoutLevelTime
-} from '../../produce/validation/delivery.ts'
-import { pairText } from '../../produce/validation/propertyScan.ts'
-import type { ScheduleContext } from '../../schedule/context.ts'
-import { relocatedMarker } from '../deduplication/markers.ts'
+} from '../pending/delivery.ts'
 import { judgeDelayLevel, judgeTimerDelay, MisdatedTimers } from './misdatedTimers.ts'
 import { TimerClaims } from './timerClaims.ts'
 import { TimerCursor } from './timerCursor.ts'

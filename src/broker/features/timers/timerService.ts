@@ -1,8 +1,8 @@
 import type { MessageInput, TimerRef } from '../../../store/index.ts'
 import { type DueJob, storeOnce } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { earlyDeliveryAt } from '../../produce/validation/delivery.ts'
 import type { ScheduleContext } from '../../schedule/context.ts'
+import { earlyDeliveryAt } from '../pending/delivery.ts'
 import { mayHaveBeenDue, TimedDeliveries, timersDone } from './timedDeliveries.ts'
 
 type Needs = Pick<

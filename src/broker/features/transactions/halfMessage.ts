@@ -23,7 +23,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { MessageInput } from '../../../store/index.ts'
 import type { ProduceContext } from '../../produce/context.ts'
-import { copyForTopic } from '../../produce/validation/delivery.ts'
+import { copyForTopic } from '../pending/delivery.ts'
 
 const GROUP_NAME = Buffer.from(MessageProperty.PGROUP)
 const REAL_TOPIC_NAME = Buffer.from(MessageProperty.REAL_TOPIC)

@@ -20,7 +20,7 @@ import {
 import type { CoreContext } from '../../core/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { type FairLimit, hostOf, OWNER_FACTOR, STATE_FULL } from '../../core/limits/index.ts'
-import { SendHolds } from '../../features/drain/topics/sendHolds.ts'
+import { SendHolds } from '../../features/forwarding/sendHolds.ts'
 import type { AccountStorage } from '../../features/quotas/index.ts'
 import { isStatic, ownerOfWaiting, ownersOf } from '../../features/staticTopics/mapping.ts'
 import { TopicCreators } from './topicCreators.ts'

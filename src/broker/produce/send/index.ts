@@ -3,9 +3,9 @@ import type { ProduceContext } from '../context.ts'
 import { type KeyedSend, sendHandlers } from './sendHandler.ts'
 import { SendPath } from './sendPath.ts'
 
+export { type StoredSend, storedSend } from '../../features/sendIds/storedSend.ts'
 export { badParameterCode } from './responses.ts'
 export { sendWith } from './sendHandler.ts'
-export { type StoredSend, storedSend } from './storedSend.ts'
 export { SendPath }
 
 /** Clients' sends. Most of them bypass the handlers, through `SendPath.takeFrame`. */

@@ -18,6 +18,7 @@ import { clientOf } from '../../core/caller.ts'
 import { EarlierDeadLetters } from '../../core/earlierDeadLetters.ts'
 import type { Caller, Handle, HandlerResult, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import { FailedMessages } from '../../features/failed/index.ts'
 import { isRollingBack } from '../../features/migration/migrationState.ts'
 import {
   ForwardDeduplicator,
@@ -29,7 +30,6 @@ import {
   targetOfSend
 } from '../../features/staticTopics/index.ts'
 import type { ProduceContext } from '../context.ts'
-import { FailedMessages } from '../failed/index.ts'
 import {
   FENCED,
   forwardRejection,

@@ -1,7 +1,7 @@
 // tier: thorough (a long series of cases)
 import t, { type Test } from 'tap'
 import { runMqadmin } from '../../../../src/admin/index.ts'
-import { FORWARDED_FROM } from '../../../../src/broker/features/staticTopics/lateArrivals.ts'
+import { FORWARDED_FROM } from '../../../../src/broker/features/forwarding/lateArrivals.ts'
 import type { Broker } from '../../../../src/broker/index.ts'
 import { TransactionProducer } from '../../../../src/client/index.ts'
 import { pause } from '../../../../src/platform/index.ts'

@@ -21,8 +21,8 @@ import { putTopic, startAtFirstOffsets } from '../../../admin/requests/topicSett
 import type { Feature } from '../../../core/feature.ts'
 import type { Caller } from '../../../core/handler.ts'
 import type { LeaderTerm } from '../../../core/leaderTerm.ts'
-import { copyForTopic } from '../../../produce/validation/delivery.ts'
 import { unreadableError } from '../../deduplication/markers.ts'
+import { copyForTopic } from '../../pending/delivery.ts'
 import { encodeMoved, storeInEntries } from '../movedMessages.ts'
 
 /** Returns the feature that takes over the topics of draining groups. */

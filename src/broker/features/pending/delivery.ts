@@ -20,14 +20,10 @@ import {
   storedPropertyOf
 } from '../../../protocol/index.ts'
 import { dropIfHidden, type MessageInput, subjectIn } from '../../../store/index.ts'
-import {
-  cancelledMarker,
-  isReplacedRetry,
-  unreadableError
-} from '../../features/deduplication/markers.ts'
-import { forwardIfQueueMoved } from '../../features/staticTopics/lateMessages.ts'
-import type { ProduceContext } from '../context.ts'
-import { encodePair } from './propertyScan.ts'
+import type { ProduceContext } from '../../produce/context.ts'
+import { encodePair } from '../../produce/validation/propertyScan.ts'
+import { cancelledMarker, isReplacedRetry, unreadableError } from '../deduplication/markers.ts'
+import { forwardIfQueueMoved } from '../forwarding/lateMessages.ts'
 
 type Needs = Pick<
   ProduceContext,

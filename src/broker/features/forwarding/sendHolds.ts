@@ -1,5 +1,5 @@
-import { keepsOrder } from '../../../../protocol/index.ts'
-import type { TopicSettings } from '../../../../store/index.ts'
+import { keepsOrder } from '../../../protocol/index.ts'
+import type { TopicSettings } from '../../../store/index.ts'
 
 /** A pause in the sends to some topics. It is not in the log, so no crash can leave one behind. */
 export interface SendHold {

@@ -14,7 +14,7 @@ import {
   textsOf
 } from '../../../protocol/index.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
-import type { StaticTopic } from './mapping.ts'
+import type { StaticTopic } from '../staticTopics/mapping.ts'
 import type { InvokeOptions } from './otherGroups.ts'
 
 /** Fields that differ between a request for a logical queue and that for one of its segments. */

@@ -27,15 +27,15 @@ import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { originIdOf } from '../../core/originId.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
-import type { ProduceContext } from '../context.ts'
+import type { ProduceContext } from '../../produce/context.ts'
 import {
   ILLEGAL,
   IN_BATCH,
   IN_CHOSEN_QUEUE,
   type SendRejection,
   type SendValidator
-} from '../validation/index.ts'
-import { encodePair } from '../validation/propertyScan.ts'
+} from '../../produce/validation/index.ts'
+import { encodePair } from '../../produce/validation/propertyScan.ts'
 
 /** The delay level of the first retry, 10 s (RocketMQ's `AbstractSendMessageProcessor`). */
 const FIRST_RETRY_LEVEL = 3

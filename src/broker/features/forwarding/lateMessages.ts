@@ -11,8 +11,8 @@ import {
 } from '../../../protocol/index.ts'
 import type { MessageInput } from '../../../store/index.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
+import { ownersOf, type StaticTopic } from '../staticTopics/mapping.ts'
 import { FORWARDED_FROM, FORWARDER_GROUP } from './lateArrivals.ts'
-import { ownersOf, type StaticTopic } from './mapping.ts'
 
 type Needs = Pick<MetadataContext, 'logger' | 'config' | 'topics' | 'otherGroups'>
 
