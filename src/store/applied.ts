@@ -11,6 +11,28 @@ export interface Applied extends TableChanges {
   readonly tables: Readonly<TablesChange>
 }
 
+const FLAGS = ['topics', 'groups', 'brokerConfig', 'values', 'logStart'] as const
+
+/** A list of `Applied` that is not empty, or a flag of its `tables` that is set. */
+export type ChangeKind = Exclude<keyof Applied, 'tables'> | (typeof FLAGS)[number]
+
+/** The applies for which a listener is called: those that meet all of the given conditions. */
+export type Interest =
+  | ChangeKind
+  | {
+      /** One of these has changed. */
+      readonly kinds?: readonly ChangeKind[]
+      /** A queue of this topic has received messages. */
+      readonly topic?: string
+      /** One of these collections, such as the requests that wait, is not empty. */
+      readonly needs?: readonly { readonly size: number }[]
+    }
+
+/** The bit of each kind in `CollectedChanges.kinds`. */
+export const KIND_BITS = Object.fromEntries(
+  ['arrivals', ...FLAGS, ...CHANGE_LISTS.map(({ name }) => name)].map((kind, i) => [kind, 1 << i])
+) as Readonly<Record<ChangeKind, number>>
+
 /** Collects the changes during an apply. */
 export class CollectedChanges implements Omit<Applied, keyof TableChanges> {
   arrivals: readonly Arrival[] = []
@@ -24,17 +46,17 @@ export class CollectedChanges implements Omit<Applied, keyof TableChanges> {
     values: false,
     logStart: false
   }
-  hasFlags = false
+  kinds = 0
 
   /** Adds what the tables have collected. Returns null if nothing changed at all. */
-  complete(tables: Tables): Applied | null {
+  complete(tables: Tables): (Applied & this) | null {
     const lists = this as Record<string, unknown>
-    let isEmpty = !this.hasFlags && this.arrivals.length === 0
+    if (this.arrivals.length > 0) this.kinds |= KIND_BITS.arrivals
     for (const { name, take } of CHANGE_LISTS) {
       const list = take(tables)
       lists[name] = list
-      isEmpty &&= list.length === 0
+      if (list.length > 0) this.kinds |= KIND_BITS[name as ChangeKind]
     }
-    return isEmpty ? null : (this as this & TableChanges)
+    return this.kinds === 0 ? null : (this as this & TableChanges)
   }
 }

@@ -13,7 +13,7 @@ export { StoreError } from './append/failures.ts'
 export { TOPIC_NAME_BYTES_MAX } from './append/messageChecks.ts'
 export type { OffsetCommitOptions } from './append/offsetCommits.ts'
 export { LAST_BACKUP } from './append/topicChanges.ts'
-export type { Applied } from './applied.ts'
+export type { Applied, Interest } from './applied.ts'
 export type { BackupSource } from './backup/backupCopy.ts'
 export { type BackupTarget, folderTarget } from './backup/backupTarget.ts'
 export {

@@ -1,8 +1,10 @@
 import type { Logger } from '../platform/index.ts'
 import type { RaftStatus } from '../raft/index.ts'
-import type { Applied } from './applied.ts'
+import { type Applied, type Interest, KIND_BITS } from './applied.ts'
 import type { Meter } from './payer.ts'
 import { type Activity, ALL_ACTIVE } from './state/activity.ts'
+
+const LISTENER_FAILED = 'LMQ2016: A store event listener failed'
 
 /**
  * The listeners of one kind of event. If one throws, the error is only logged, because an error
@@ -30,7 +32,48 @@ export class Listeners<T> {
       try {
         listener(value)
       } catch (error) {
-        this.#logger.error('LMQ2016: A store event listener failed', { error })
+        this.#logger.error(LISTENER_FAILED, { error })
+      }
+    }
+  }
+}
+
+interface Subscription {
+  readonly listener: (applied: Applied) => void
+  readonly kinds: number
+  readonly topic: string | undefined
+  readonly needs: readonly { readonly size: number }[] | undefined
+}
+
+/** Like `Listeners`, but calls only those that an apply concerns: most concern none. */
+export class AppliedListeners {
+  readonly #logger: Logger
+  #all: readonly Subscription[] = []
+
+  constructor(logger: Logger) {
+    this.#logger = logger
+  }
+
+  add(interest: Interest, listener: (applied: Applied) => void): () => void {
+    const { kinds, topic, needs } = typeof interest === 'string' ? { kinds: [interest] } : interest
+    const bits = kinds?.reduce((all, kind) => all | KIND_BITS[kind], 0) ?? -1
+    this.#all = [...this.#all, { listener, kinds: bits, topic, needs }]
+    return () => {
+      this.#all = this.#all.filter(other => other.listener !== listener)
+    }
+  }
+
+  emit(applied: Applied, changed: number): void {
+    for (const { listener, kinds, topic, needs } of this.#all) {
+      if ((kinds & changed) === 0) continue
+      let isNeeded = needs === undefined
+      if (needs !== undefined) for (const each of needs) isNeeded ||= each.size > 0
+      let hasTopic = topic === undefined
+      if (!hasTopic) for (const arrival of applied.arrivals) hasTopic ||= arrival.topic === topic
+      try {
+        if (isNeeded && hasTopic) listener(applied)
+      } catch (error) {
+        this.#logger.error(LISTENER_FAILED, { error })
       }
     }
   }
@@ -38,7 +81,7 @@ export class Listeners<T> {
 
 /** Events of the store. They survive a reopening; `Store` describes them. */
 export class StoreEvents {
-  readonly applied: Listeners<Applied>
+  readonly applied: AppliedListeners
   readonly roles: Listeners<RaftStatus>
   readonly pinned: Listeners<number>
   readonly replies: Listeners<void>
@@ -48,7 +91,7 @@ export class StoreEvents {
   activity: Activity = ALL_ACTIVE
 
   constructor(logger: Logger) {
-    this.applied = new Listeners(logger)
+    this.applied = new AppliedListeners(logger)
     this.roles = new Listeners(logger)
     this.pinned = new Listeners(logger)
     this.replies = new Listeners(logger)

@@ -14,7 +14,7 @@ import {
 } from '../raft/index.ts'
 import type { Appender } from './append/appender.ts'
 import type { CommandBatch, MessageBatch } from './append/batch.ts'
-import { type Applied, CollectedChanges } from './applied.ts'
+import { type Applied, CollectedChanges, KIND_BITS } from './applied.ts'
 import type { StoreCounters } from './counters.ts'
 import { RecentSends } from './features/sendIds/sendIds.ts'
 import { topicSeed } from './keyHash.ts'
@@ -77,8 +77,8 @@ export interface MachineHost {
   readonly appender: Appender
   readonly counters: StoreCounters
   readonly delayLevelsMs: readonly number[]
-  /** Called once for each apply that changed something. */
-  applied(changes: Applied): void
+  /** Called once for each apply that changed something. `kinds`: their `KIND_BITS`. */
+  applied(changes: Applied, kinds: number): void
   /** The next checkpoint deletes the files of these queues. */
   queuesRemoved(queues: readonly ConsumeQueue[]): void
 }
@@ -362,7 +362,8 @@ export class Machine implements QueueChanges {
       const { sets, report, changeQueues } = COMMAND_TYPES.get(command.type)!
       changeQueues?.(this, command)
       if (!result.changed || sets === undefined) continue
-      this.#changes.tables[sets] = this.#changes.hasFlags = true
+      this.#changes.tables[sets] = true
+      this.#changes.kinds |= KIND_BITS[sets]
       report?.(this.#changes.tables, command)
     }
     return results
@@ -384,7 +385,7 @@ export class Machine implements QueueChanges {
     if (changes === null) return
     this.#changes = new CollectedChanges()
     this.#arrivals = []
-    this.#host.applied(changes)
+    this.#host.applied(changes, changes.kinds)
     for (const queue of arrivals) queue.arrivedFrom = -1
   }
 }

@@ -151,9 +151,9 @@ export class OpenedStore implements StateMachine {
         counters,
         appender: this.appender,
         delayLevelsMs: parts.delayLevelsMs,
-        applied: changes => {
+        applied: (changes, kinds) => {
           if (changes.tables.logStart) clock.atTickEnd(() => this.#trimmer.check())
-          events.applied.emit(changes)
+          events.applied.emit(changes, kinds)
         },
         queuesRemoved: removed => this.#checkpoints.queuesRemoved(removed)
       },

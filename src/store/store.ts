@@ -10,7 +10,7 @@ import type { GroupAdmin, RaftNode, RaftStatus, StopOptions } from '../raft/inde
 import type { AppendRejection, AppendWaiter, BatchAppendWaiter, Copies } from './append/append.ts'
 import type { OffsetCommits } from './append/offsetCommits.ts'
 import type { WriteGate } from './append/writeGate.ts'
-import type { Applied } from './applied.ts'
+import type { Applied, Interest } from './applied.ts'
 import type { StoreCounters } from './counters.ts'
 import type { FeatureLevel } from './featureLevel.ts'
 import type { CompactedLookups } from './features/compaction/compactedLookups.ts'
@@ -120,11 +120,11 @@ export class WritableStore {
   }
 
   /**
-   * Called once for each apply that changed something. The value is valid during the call only.
+   * Called once for each apply that `interest` selects. The value is valid during the call only.
    * Returns a function that removes the listener.
    */
-  onApplied(listener: (applied: Applied) => void): () => void {
-    return this.#host.events.applied.add(listener)
+  onApplied(interest: Interest, listener: (applied: Applied) => void): () => void {
+    return this.#host.events.applied.add(interest, listener)
   }
 
   onRole(listener: (status: RaftStatus) => void): void {

@@ -553,7 +553,7 @@ t.test('a full disk rejects sends and takes commands', async t => {
 t.test('one listener call reports all queues that got messages, with their tags', async t => {
   const { store, node } = await openFake(t.testdir())
   const calls: unknown[] = []
-  store.onApplied(({ arrivals }) =>
+  store.onApplied({}, ({ arrivals }) =>
     calls.push(
       arrivals.map(({ topic, queueId, arrivedFrom, maxOffset }, i) => [
         topic,
@@ -631,10 +631,10 @@ t.test('a waiter or a listener that throws costs nobody else anything', async t 
   const logger = { ...silentLogger, error: (text: string) => errors.push(text) }
   const { store, node } = await openFake(t.testdir(), { logger })
   let arrivals = 0
-  store.onApplied(() => {
+  store.onApplied({}, () => {
     throw new Error('listener')
   })
-  store.onApplied(() => {
+  store.onApplied({}, () => {
     arrivals += 1
   })
   store.onRole(() => {

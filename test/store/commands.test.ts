@@ -41,7 +41,7 @@ const offset = (queueId: number, value: number, name = 'G') => ({
 t.test('topics and groups are stored unchanged, with a version that counts changes', async t => {
   const { store, log } = await openLeader(t.testdir())
   const changes: unknown[] = []
-  store.onApplied(({ tables }) => {
+  store.onApplied({}, ({ tables }) => {
     if (tables.topics || tables.groups || tables.brokerConfig || tables.values) changes.push(tables)
   })
   t.match(await store.execute({ type: 'putTopic', topic: topic('T') }), { changed: true })

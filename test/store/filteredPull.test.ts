@@ -144,7 +144,7 @@ t.test(
     const { store, log } = await openLeader(t.testdir())
     const seen: boolean[] = []
     const filter = new BodyFilter(even)
-    store.onApplied(({ arrivals }) => {
+    store.onApplied('arrivals', ({ arrivals }) => {
       for (const arrival of arrivals) seen.push(store.reader.arrivedMatches(arrival, filter))
     })
     await fill(store, 1, 1)

@@ -110,7 +110,7 @@ t.test('a batch is in flight until all of it is acknowledged', async t => {
   const { store } = await openLeader(t.testdir())
   await prepare(store)
   const added: number[] = []
-  store.onApplied(({ pops }) => added.push(...pops.map(pop => pop.dueMs)))
+  store.onApplied('pops', ({ pops }) => added.push(...pops.map(pop => pop.dueMs)))
   // With gaps, as a filter leaves them.
   t.equal((await store.execute(take([0, 3, 900], -1))).changed, true)
   t.equal(store.tables.consumerOffset('G', 'T', 0), 901)

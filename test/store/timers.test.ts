@@ -34,7 +34,7 @@ function turn(): Promise<void> {
 t.test('messages of the timer topic wait, in the order of their times', async t => {
   const { store } = await openLeader(t.testdir())
   const reported: number[] = []
-  store.onApplied(({ timersDueMs }) => reported.push(...timersDueMs))
+  store.onApplied('timersDueMs', ({ timersDueMs }) => reported.push(...timersDueMs))
   for (const due of [5_000, 1_000, 9_000, 1_000]) await waits(store, due)
   t.strictSame(reported, [5_000, 1_000, 9_000, 1_000])
   t.strictSame(await times(store), [1_000, 1_000, 5_000, 9_000])

@@ -21,7 +21,9 @@ const tableOf = (store: { tables: { transactions: ReadonlyMap<number, Unresolved
 t.test('a half message is in doubt until its mark is applied', async t => {
   const { store, log } = await openLeader(t.testdir())
   const opened: number[] = []
-  store.onApplied(({ transactions }) => opened.push(...transactions.map(one => one.physicalOffset)))
+  store.onApplied('transactions', ({ transactions }) =>
+    opened.push(...transactions.map(one => one.physicalOffset))
+  )
   await send(store, message('T', 0, 'plain', { CHECK_IMMUNITY_TIME_IN_SECONDS: '7' }))
   const first = await send(store, half('a'))
   const ofGroup = { CHECK_IMMUNITY_TIME_IN_SECONDS: '7', PGROUP: 'PG' }

@@ -231,8 +231,7 @@ export class Member {
     this.#checkMigration()
     this.#rollback = rollbackStage(store)
     store.onRole(status => this.#roleChanged(status))
-    store.onApplied(({ tables }) => {
-      if (!tables.values) return
+    store.onApplied('values', () => {
       if (this.#isCopying) this.#checkMigration()
       this.#checkRollback()
     })

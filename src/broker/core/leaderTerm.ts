@@ -11,6 +11,7 @@ import type {
   ConsumerOffset,
   Copies,
   GatedFeature,
+  Interest,
   Loss,
   MessageInput,
   OffsetCommitOptions,
@@ -149,8 +150,8 @@ export class LeaderTerm {
   }
 
   /** Like `Store.onApplied`, until the term ends. */
-  onApplied(listener: (applied: Applied) => void): void {
-    if (this.isActive) this.onEnd(this.#store.onApplied(listener))
+  onApplied(interest: Interest, listener: (applied: Applied) => void): void {
+    if (this.isActive) this.onEnd(this.#store.onApplied(interest, listener))
   }
 
   /** Calls back when the term ends, or at once if it has. Later callbacks run first. */

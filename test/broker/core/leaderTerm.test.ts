@@ -45,7 +45,7 @@ t.test('a term ends everything that was started in it, and writes no more', asyn
   term.every(10, () => events.push('every'))
   term.after(5, () => events.push('early'))
   term.after(15, () => events.push('late'))
-  term.onApplied(({ arrivals }) => {
+  term.onApplied('arrivals', ({ arrivals }) => {
     term.get(Counter).count += arrivals.length
     if (arrivals.length > 0) events.push('applied')
   })

@@ -46,7 +46,7 @@ scripted(
     const { store } = await cluster.leader()
     const queue = { group: 'jobs', topic: 'Jobs', queueId: 0 }
     await new Promise<void>(resolve => {
-      store.onApplied(() => store.tables.pops.returned(queue).size > 0 && resolve())
+      store.onApplied({}, () => store.tables.pops.returned(queue).size > 0 && resolve())
     })
     await cluster.restartLeader('kill')
     await environment.pause(45_000)

@@ -126,7 +126,7 @@ t.test(
       Promise.all(ids.map(id => mq.send('ExampleBooked', { id, total: 5 })))
     const archived = (out: string): number => new Set(out.match(/^order \d+/gm)).size
     const failed = new Set<string>()
-    broker.store.onApplied(({ pops }) => {
+    broker.store.onApplied('pops', ({ pops }) => {
       for (const { queueId, startOffset, destination, failures } of pops)
         if (destination && failures > 0) failed.add(`${queueId} ${startOffset} ${failures}`)
     })

@@ -5,7 +5,7 @@ import type { ClusterContext } from '../context.ts'
 export function routeUpdates({ store, config, registration }: ClusterContext): Feature {
   return {
     start() {
-      store.onApplied(({ tables }) => {
+      store.onApplied('topics', ({ tables }) => {
         if (tables.deletedTopics.length > 0) registration.tableChanged()
       })
       config.onChange(changed => {

@@ -73,10 +73,13 @@ export class PullHolds {
   start(rerun: RerunPull): void {
     this.#rerun = rerun
     this.#accepts = true
-    this.#store.onApplied(({ arrivals, lightArrivals }) => {
-      this.#polls.arrived(arrivals, this.#onArrival)
-      if (this.#lightQueues > 0) this.#polls.arrived(lightArrivals, this.#onArrival)
-    })
+    this.#store.onApplied(
+      { kinds: ['arrivals', 'lightArrivals'] },
+      ({ arrivals, lightArrivals }) => {
+        this.#polls.arrived(arrivals, this.#onArrival)
+        if (this.#lightQueues > 0) this.#polls.arrived(lightArrivals, this.#onArrival)
+      }
+    )
   }
 
   /** Responds to all held pulls. */

@@ -17,7 +17,7 @@ export function pulling(
     start() {
       holds.start(path.rerun)
       path.lag.start(() => holds.wakeAll())
-      store.onApplied(({ tables, offsetsBack }) => {
+      store.onApplied({ kinds: ['topics', 'values', 'offsetsBack'] }, ({ tables, offsetsBack }) => {
         // Pulls that wait beyond the deleted queue's end would miss the start of a recreated topic.
         for (const topic of tables.deletedTopics) holds.wake(topic)
         // Further messages arrive at RocketMQ.

@@ -121,7 +121,7 @@ export class Ticker {
       if (isOrphan(store.tables, job)) pushTo(orphans, job.topic, name)
     }
     for (const [topic, jobs] of orphans) this.#topicDeleted(topic, jobs)
-    term.onApplied(({ tables }) => {
+    term.onApplied('topics', ({ tables }) => {
       for (const topic of tables.deletedTopics) this.#topicDeleted(topic)
     })
     this.#fill()

@@ -28,7 +28,7 @@ export class DelayLevels {
       const delayMs = delaysMs[i] ?? Number.POSITIVE_INFINITY
       return new DelayLevel(broker, term, i + 1, delayMs, postponed)
     })
-    term.onApplied(({ arrivals }) => {
+    term.onApplied({ topic: SystemTopic.SCHEDULE }, ({ arrivals }) => {
       for (const { topic, queueId } of arrivals)
         if (topic === SystemTopic.SCHEDULE) this.#levels[queueId]?.arrived()
     })

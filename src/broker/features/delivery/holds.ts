@@ -42,10 +42,13 @@ export class PopHolds {
       onRemoved: pop => this.#prune(pop),
       rerun
     })
-    store.onApplied(({ arrivals }) => {
-      if (this.#scanning.size > 0) this.#markMissedArrivals(arrivals)
-      this.#polls.arrived(arrivals, this.#onArrival)
-    })
+    store.onApplied(
+      { kinds: ['arrivals'], needs: [this.#scanning, this.#topics] },
+      ({ arrivals }) => {
+        if (this.#scanning.size > 0) this.#markMissedArrivals(arrivals)
+        this.#polls.arrived(arrivals, this.#onArrival)
+      }
+    )
   }
 
   get size(): number {

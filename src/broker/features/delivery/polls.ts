@@ -35,7 +35,7 @@ export class PopPolls {
     )
     this.pops = new PopHolds(broker, this.quota, resume)
     this.notifications = new PopHolds(broker, this.quota, resume)
-    store.onApplied(({ offsetsBack }) => {
+    store.onApplied('offsetsBack', ({ offsetsBack }) => {
       for (const { topic, group, queueId } of offsetsBack) {
         this.pops.arrived(topic, group, queueId)
         this.notifications.arrived(topic, group, queueId)

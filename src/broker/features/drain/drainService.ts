@@ -151,7 +151,7 @@ export class DrainService implements Feature<AdminContext> {
     this.#validator.isEmpty = state === 'empty' || this.#isUnpublished
     if (!this.#validator.isFenced || this.#watched === term || !term.isActive) return
     this.#watched = term
-    term.onApplied(({ arrivals, tables }) => {
+    term.onApplied({ kinds: ['arrivals', 'values'] }, ({ arrivals, tables }) => {
       if (tables.values) this.#applyFence(term)
       if (arrivals.length === 0 || !this.#validator.isFenced) return
       this.#arrivals += 1

@@ -119,8 +119,7 @@ export class KeyDispatcherPool {
       onRemoved: pop => this.#cancels.get(pop)?.(),
       rerun: () => {}
     })
-    term.onApplied(({ arrivals, offsetsBack, tables }) => {
-      if (this.#topics.size === 0) return
+    term.onApplied({ needs: [this.#topics] }, ({ arrivals, offsetsBack, tables }) => {
       for (const { topic } of arrivals) this.#wake(topic)
       for (const { topic } of offsetsBack) this.#wake(topic)
       if (tables.topics) this.#drop((_, topic) => !this.#isKeyed(topic))

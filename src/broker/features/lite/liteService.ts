@@ -50,11 +50,14 @@ export class LiteService implements LightUse {
     this.#subscribers.stop()
     this.#subscribers = subscribers
     this.#expiry.lead(term)
-    term.onApplied(({ lightArrivals, offsetsBack, takenOver }) => {
-      for (const queue of offsetsBack) this.mode.announce(queue)
-      if (lightArrivals.length > 0) subscribers.arrived(lightArrivals)
-      for (const taken of takenOver) this.#subscriptions.notify(taken)
-    })
+    term.onApplied(
+      { kinds: ['lightArrivals', 'offsetsBack', 'takenOver'] },
+      ({ lightArrivals, offsetsBack, takenOver }) => {
+        for (const queue of offsetsBack) this.mode.announce(queue)
+        if (lightArrivals.length > 0) subscribers.arrived(lightArrivals)
+        for (const taken of takenOver) this.#subscriptions.notify(taken)
+      }
+    )
     term.onEnd(() => {
       subscribers.stop()
       this.mode.stop()

@@ -86,9 +86,7 @@ export class Revival {
     this.#broker = broker
     this.#term = term
     this.#inFlight = inFlight
-    term.onApplied(({ pops }) => {
-      if (pops.length > 0) this.#added(pops)
-    })
+    term.onApplied('pops', ({ pops }) => this.#added(pops))
     this.#fill()
     this.#work = new DueWork(broker, term, {
       name: 'messages in flight',

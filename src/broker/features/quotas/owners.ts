@@ -48,8 +48,7 @@ export class Owners {
     this.#term = term
     this.#clock = clock
     for (const [name, account] of this.#values.entries(store.tables)) this.#add(name, account)
-    term.onApplied(({ tables }) => {
-      if (!tables[kind]) return
+    term.onApplied(kind, ({ tables }) => {
       this.#mayBeStale = true
       if (kind === 'topics') for (const topic of tables.deletedTopics) this.#dropIfDeleted(topic)
       if (this.#reserved.size > 0) clock.atTickEnd(() => this.#saveCreated())

@@ -85,8 +85,8 @@ export class Quotas {
         ownerFactor: CONNECTIONS_FACTOR
       })
     }
-    store.onApplied(({ tables }) => {
-      if (tables.values) this.#revision += 1
+    store.onApplied('values', () => {
+      this.#revision += 1
     })
   }
 

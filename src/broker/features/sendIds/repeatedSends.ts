@@ -51,7 +51,7 @@ export class RepeatedSends {
   }
 
   lead(term: LeaderTerm): void {
-    term.onApplied(() => {
+    term.onApplied({ needs: [this.#waiting] }, () => {
       for (const [wake, id] of this.#waiting)
         if (this.#broker.store.findSend(id) !== 'pending') wake()
     })

@@ -60,7 +60,7 @@ export class TimedDeliveries {
       rewind: () => this.#cursor.rewind()
     })
     this.#cursor = new TimerCursor(store, this.#work.signal, this.#work.flights)
-    term.onApplied(({ timersDueMs: [earliestTimerMs] }) => {
+    term.onApplied('timersDueMs', ({ timersDueMs: [earliestTimerMs] }) => {
       if (earliestTimerMs === undefined) return
       this.#cursor.arrived(earliestTimerMs)
       this.#work.wakeAt(earliestTimerMs)

@@ -90,9 +90,7 @@ export class TransactionChecks {
       release: physicalOffset => this.#due.add(store.raft.timeMs(), physicalOffset),
       released: () => this.#arm()
     })
-    term.onApplied(({ transactions }) => {
-      if (transactions.length > 0) this.#opened(transactions)
-    })
+    term.onApplied('transactions', ({ transactions }) => this.#opened(transactions))
     const { transactionTimeOut, forwardHoldMillis, forwardTimeoutMillis } = config.values
     this.#leadsSinceMs = store.raft.timeMs()
     this.#notBeforeMs =

@@ -13,10 +13,9 @@ export class TopicCreators implements QuotaUsageView {
 
   constructor(store: Store) {
     this.#store = store
-    store.onApplied(({ tables: { topics, deletedTopics } }) => {
-      if (topics)
-        for (const topic of this.#pending)
-          if (store.tables.topics.has(topic)) this.#pending.delete(topic)
+    store.onApplied('topics', ({ tables: { deletedTopics } }) => {
+      for (const topic of this.#pending)
+        if (store.tables.topics.has(topic)) this.#pending.delete(topic)
       for (const topic of deletedTopics) this.#removeIfMissing(topic)
     })
   }

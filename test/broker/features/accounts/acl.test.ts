@@ -250,7 +250,7 @@ function memoryLog(): WritableStore {
   const log = {
     ready: true,
     tables: { values: () => values },
-    onApplied: (listener: (typeof listeners)[0]) => listeners.push(listener),
+    onApplied: (_: unknown, listener: (typeof listeners)[0]) => listeners.push(listener),
     execute: async ({ key, value }: { key: string; value: string }) => {
       values.set(key, value)
       for (const listener of listeners) listener({ tables: { values: true } })

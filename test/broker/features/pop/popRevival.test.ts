@@ -100,7 +100,7 @@ class Fixture {
         consumerOffset: () => -1
       },
       raft: { timeMs: () => this.clock.wallMs(), leaderId: 'n1' },
-      onApplied: (listener: (applied: { pops: readonly PopCheckpoint[] }) => void) => {
+      onApplied: (_: unknown, listener: (applied: { pops: readonly PopCheckpoint[] }) => void) => {
         this.added = pops => listener({ pops })
         return () => {
           this.added = () => {}

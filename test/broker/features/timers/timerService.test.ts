@@ -57,7 +57,7 @@ class Fixture {
       retention: { isPinned: false },
       isBeingDeleted: () => false,
       tables: createTables(),
-      onApplied: (listener: (applied: { timersDueMs: number[] }) => void) => {
+      onApplied: (_: unknown, listener: (applied: { timersDueMs: number[] }) => void) => {
         this.arrived = earliestTimerMs => listener({ timersDueMs: [earliestTimerMs] })
         return () => {
           this.arrived = () => {}

@@ -69,9 +69,7 @@ export class AccessControl implements Accounts {
   start(secrets: Secrets): void {
     this.#secrets = secrets
     this.#applyLoggedChanges()
-    secrets.store.onApplied(({ tables }) => {
-      if (tables.values) this.#applyLoggedChanges()
-    })
+    secrets.store.onApplied('values', () => this.#applyLoggedChanges())
     this.#reload.every(POLL_INTERVAL_MS)
   }
 

@@ -144,9 +144,7 @@ export class AuthService implements Accounts {
   }
 
   onChange(listener: () => void): void {
-    this.#broker.store.onApplied(({ tables }) => {
-      if (tables.values) listener()
-    })
+    this.#broker.store.onApplied('values', () => listener())
   }
 
   user(username: string): User | undefined {

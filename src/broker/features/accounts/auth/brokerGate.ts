@@ -33,7 +33,7 @@ export function brokerGate(broker: {
   const { used } = broker.accountChanges
   const { settings, values } = broker.config
   const accounts = access ?? broker.auth
-  broker.store.onApplied(({ tables }) => {
+  broker.store.onApplied({ kinds: ['topics', 'groups'] }, ({ tables }) => {
     for (const topic of tables.deletedTopics) Account.evict('Topic', topic)
     for (const group of tables.deletedGroups) Account.evict('Group', group)
   })

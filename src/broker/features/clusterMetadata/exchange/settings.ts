@@ -54,8 +54,8 @@ export function clusterSettings(broker: ClusterContext): Feature {
 
   // Before the store starts: retention must not run with the value of a file that was replaced.
   applyNew()
-  store.onApplied(({ tables }) => {
-    if (tables.values && SETTINGS.size(store.tables) > 0) applyNew()
+  store.onApplied('values', () => {
+    if (SETTINGS.size(store.tables) > 0) applyNew()
   })
   return {
     metadata: [valueKind(KIND, store, SETTINGS)],
