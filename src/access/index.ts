@@ -10,7 +10,6 @@ export {
 export { AuthError } from './error.ts'
 export { AccessGate } from './gate.ts'
 export type { Accounts } from './gateOptions.ts'
-export * from './initialUsers.ts'
 export {
   type AccessRequirement,
   checkedAcl,

@@ -1,8 +1,9 @@
 import { Command } from 'commander'
-import { initialUsers, OperatorsGate } from '../access/index.ts'
+import { OperatorsGate } from '../access/index.ts'
 import { reasonOf, useReadThreads, withMemoryBudget } from '../platform/index.ts'
 import {
   ConfigError,
+  initialUsers,
   type KeySpec,
   nettyKeys,
   parseEntries,

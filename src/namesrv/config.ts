@@ -1,7 +1,9 @@
-import { INITIAL_USER_KEYS, type InitialUser, initialUsers } from '../access/index.ts'
 import {
   booleanKey,
   ConfigError,
+  INITIAL_USER_KEYS,
+  type InitialUser,
+  initialUsers,
   intKey,
   isWithoutEffect,
   type KeySpec,

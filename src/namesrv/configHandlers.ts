@@ -1,6 +1,11 @@
-import { passwordDigests } from '../access/index.ts'
 import { LogOnce } from '../platform/index.ts'
-import { ConfigError, ResponseCode, response, responseTo } from '../protocol/index.ts'
+import {
+  ConfigError,
+  passwordDigests,
+  ResponseCode,
+  response,
+  responseTo
+} from '../protocol/index.ts'
 import type { NameServerContext, NameServerHandlers } from './context.ts'
 
 export function configHandlers(context: NameServerContext): NameServerHandlers {

@@ -1,6 +1,12 @@
-import { type InitialUser, initialUsers, innerCredentials } from '../../access/index.ts'
 import type { MemberTls, Platform } from '../../platform/index.ts'
-import { ConfigError, type Credentials, encodeAddress } from '../../protocol/index.ts'
+import {
+  ConfigError,
+  type Credentials,
+  encodeAddress,
+  type InitialUser,
+  initialUsers,
+  innerCredentials
+} from '../../protocol/index.ts'
 import { parseDelayLevels } from './delayLevels.ts'
 import { followerBrokerId, type PeerAddress, parsePeers } from './peers.ts'
 import type { ConfigValues } from './table.ts'

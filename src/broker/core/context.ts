@@ -4,12 +4,12 @@ import type { RemotingClient, RemotingServer } from '../../remoting/index.ts'
 import type { Store } from '../../store/index.ts'
 import type { LiveConfig } from '../config/index.ts'
 import type { AccountsLease } from '../features/accounts/accountsLease.ts'
-import type { Secrets } from '../features/accounts/secrets/index.ts'
 import type { ClusterMetadata } from '../features/clusterMetadata/index.ts'
 import type { Quotas } from '../features/quotas/quotas.ts'
 import type { LeaderTerm } from './leaderTerm.ts'
 import type { FairLimits } from './limits/index.ts'
 import type { MemberLinks } from './members/memberLinks.ts'
+import type { Secrets } from './secrets/index.ts'
 import type { BrokerStats, MemoryReports, RuntimeRates } from './stats/index.ts'
 
 /**

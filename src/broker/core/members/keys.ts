@@ -1,6 +1,6 @@
 import type { Random } from '../../../platform/index.ts'
-import type { Secrets } from '../../features/accounts/secrets/index.ts'
 import type { LeaderTerm } from '../leaderTerm.ts'
+import type { Secrets } from '../secrets/index.ts'
 
 const KEY = 'memberKey'
 const KEY_BYTES = 24

@@ -9,7 +9,7 @@ import {
   requestOf
 } from '../../../protocol/index.ts'
 import type { Connection, RemotingClient } from '../../../remoting/index.ts'
-import type { Secrets } from '../../features/accounts/secrets/index.ts'
+import type { Secrets } from '../secrets/index.ts'
 import { memberKeyOf } from './keys.ts'
 import { wrapForwarded } from './mark.ts'
 

@@ -8,13 +8,13 @@ import {
   rejectionTexts4
 } from '../../../../src/access/index.ts'
 import { LeaderTerm } from '../../../../src/broker/core/leaderTerm.ts'
+import { NO_KEYS, Secrets } from '../../../../src/broker/core/secrets/index.ts'
 import { parseAclFile } from '../../../../src/broker/features/accounts/acl/accounts.ts'
 import {
   isListed,
   parseAddressRule
 } from '../../../../src/broker/features/accounts/acl/addresses.ts'
 import { AccessControl } from '../../../../src/broker/features/accounts/acl/index.ts'
-import { NO_KEYS, Secrets } from '../../../../src/broker/features/accounts/secrets/index.ts'
 import {
   encodeHost,
   HeartbeatData,

@@ -7,8 +7,8 @@ import {
   reasonOf
 } from '../../../../platform/index.ts'
 import { compareText, type DataVersion } from '../../../../protocol/index.ts'
+import type { Secrets } from '../../../core/secrets/index.ts'
 import { type Commit, canonicalJson } from '../../clusterMetadata/index.ts'
-import type { Secrets } from '../secrets/index.ts'
 import { type AclFile, parseAclFile } from './accounts.ts'
 import { AclFiles, type AclFilesOptions, type AclRules } from './aclFiles.ts'
 import { isListed } from './addresses.ts'

@@ -15,8 +15,8 @@ import { AclInfo, compareText, type PolicyInfo, UserInfo } from '../../../../pro
 import { CLUSTER, FLAG_VALUES, type PutValue, ValueMap } from '../../../../store/index.ts'
 import type { CoreContext } from '../../../core/context.ts'
 import type { LeaderTerm } from '../../../core/leaderTerm.ts'
+import { clearSecret } from '../../../core/secrets/index.ts'
 import { type MetadataKind, valueKind } from '../../clusterMetadata/index.ts'
-import { clearSecret } from '../secrets/index.ts'
 
 type Needs = Pick<
   CoreContext,

@@ -2,8 +2,8 @@ import { LogOnce, PeriodicTask, reasonOf } from '../../../../platform/index.ts'
 import { RequestCode, requestOf, SecretsStatus } from '../../../../protocol/index.ts'
 import type { Feature } from '../../../core/feature.ts'
 import type { LeaderTerm } from '../../../core/leaderTerm.ts'
+import { readKeyFile } from '../../../core/secrets/index.ts'
 import type { SecurityContext } from '../context.ts'
-import { readKeyFile } from '../secrets/index.ts'
 import { renewMemberKey } from './renewals.ts'
 
 const PERIOD_MS = 1_000

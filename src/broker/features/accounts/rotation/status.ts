@@ -1,8 +1,8 @@
-import { passwordDigests } from '../../../../access/index.ts'
 import { authorityIds, checkTls, memberTlsSettings, reasonOf } from '../../../../platform/index.ts'
 import {
   compareText,
   namesIn,
+  passwordDigests,
   RequestCode,
   ResponseCode,
   requestOf,

@@ -10,7 +10,7 @@ import {
 } from '../../../../protocol/index.ts'
 import type { Connection } from '../../../../remoting/index.ts'
 import type { ClusterContext } from '../../../cluster/context.ts'
-import { decrypt, encrypt } from '../../accounts/secrets/index.ts'
+import { decrypt, encrypt } from '../../../core/secrets/index.ts'
 import type { MetadataRecord } from '../index.ts'
 
 export interface ExchangeRequest {

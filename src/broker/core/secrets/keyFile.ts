@@ -1,5 +1,5 @@
 import { createCipheriv, createDecipheriv, createHmac } from 'node:crypto'
-import { type Disk, type Random, reasonOf } from '../../../../platform/index.ts'
+import { type Disk, type Random, reasonOf } from '../../../platform/index.ts'
 
 /** A key must have at least this many characters; `openssl rand -base64 32` prints 44. */
 const KEY_CHARACTERS_MIN = 32

@@ -1,12 +1,6 @@
-import { BoundedMap, Mutex, type Random } from '../../../../platform/index.ts'
-import {
-  CLUSTER,
-  type PutValue,
-  type Store,
-  TEXT_VALUES,
-  ValueMap
-} from '../../../../store/index.ts'
-import type { LeaderTerm } from '../../../core/leaderTerm.ts'
+import { BoundedMap, Mutex, type Random } from '../../../platform/index.ts'
+import { CLUSTER, type PutValue, type Store, TEXT_VALUES, ValueMap } from '../../../store/index.ts'
+import type { LeaderTerm } from '../leaderTerm.ts'
 import { decrypt, encrypt, type KeyFile, keyIdOf } from './keyFile.ts'
 
 /** The namespaces of the log's values that contain secrets. */

@@ -11,10 +11,10 @@ import {
   response,
   responseTo
 } from '../../../protocol/index.ts'
+import { invalidParameter, success } from '../../admin/requests/rejections.ts'
 import type { CoreContext } from '../../core/context.ts'
 import type { Handlers } from '../../core/handler.ts'
-import { type AccountUsage, DEFAULT_QUOTAS, QUOTAS } from '../../features/quotas/index.ts'
-import { invalidParameter, success } from './rejections.ts'
+import { type AccountUsage, DEFAULT_QUOTAS, QUOTAS } from './index.ts'
 
 export const quotaAdminHandlers: Handlers = {
   async PUT_QUOTAS(request, _caller, { quotas, gate, logger }) {

@@ -1,8 +1,8 @@
 import { QUOTA_KINDS } from '../../../protocol/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import type { MetricFamilies, Values } from '../../core/families.ts'
-import type { AccountUsage } from '../../features/quotas/index.ts'
-import { knownAccounts, usedBy } from '../requests/quotas.ts'
+import type { AccountUsage } from './index.ts'
+import { knownAccounts, usedBy } from './requests.ts'
 
 /** Adds the quotas of accounts and their usage. RocketMQ has no such quotas. */
 export function quotaMetrics(broker: CoreContext, families: MetricFamilies): void {

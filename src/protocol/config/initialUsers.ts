@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import type { Credentials } from '../protocol/index.ts'
+import type { Credentials } from '../signature.ts'
 
 /** Keys of brokers and name servers that name super users. Their values are secrets. */
 export const INITIAL_USER_KEYS = [
