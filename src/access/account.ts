@@ -1,5 +1,5 @@
+import type { AccessRequirement, ClientHost, ResourceType } from '../protocol/index.ts'
 import { type Action, isHoldingTopic, SigningKey, SUB } from '../protocol/index.ts'
-import type { AccessRequirement, ResourceType } from './model.ts'
 import { decide, forDelayedMessages, isForClients, type Policies } from './policies.ts'
 import { groupOfDeadLetters } from './resources.ts'
 import { REPLY } from './rules.ts'
@@ -24,16 +24,6 @@ export interface Decision {
 
 /** Cached decisions by actions and resource name. */
 type DecisionCache = Readonly<Record<ResourceType, Map<readonly Action[], Map<string, Decision>>>>
-
-/** Address of a client. */
-export interface Host {
-  readonly remoteHost: string
-  /** Address and port, 8 or 20 bytes. */
-  readonly remoteHostBytes: Buffer
-}
-
-/** Stands for a client whose address is unknown. It gets what is allowed from some address. */
-export const ANY_HOST: Host = { remoteHost: 'any address', remoteHostBytes: Buffer.alloc(0) }
 
 export interface AccountOptions {
   readonly name: string
@@ -94,7 +84,7 @@ export class Account {
   }
 
   /** Returns the permission that every account has. */
-  baseline(host: Host): Decision {
+  baseline(host: ClientHost): Decision {
     return this.decide('Namespace', '', NOTHING, host)
   }
 
@@ -102,7 +92,7 @@ export class Account {
    * Returns the decision for one resource. `actions` must be a constant, such as `PUB`, because it
    * is the cache key: a lookup then needs no parsing and no allocation.
    */
-  decide(type: ResourceType, name: string, actions: readonly Action[], host: Host): Decision {
+  decide(type: ResourceType, name: string, actions: readonly Action[], host: ClientHost): Decision {
     const names = this.#namesOf(type, actions, this.dependsOnHost ? host.remoteHost : '')
     const known = names.get(name)
     if (known !== undefined) return known

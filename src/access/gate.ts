@@ -1,30 +1,36 @@
 import { reasonOf } from '../platform/index.ts'
+import type { AccessRequirement, Resource, ResourceType } from '../protocol/index.ts'
 import {
   AccessField,
   type Action,
+  ANY_HOST,
+  accessKeyOf,
+  type ClientHost,
   Enforcement,
+  hasField,
   isSignedWith,
   ON_BEHALF_OF,
+  type Origin,
   READ,
   type RemotingCommand,
   RequestCode,
   request as rawRequest,
   response,
+  type Sender,
   type SignedValues,
   Strictness,
+  senderOf,
   UPDATE,
   USER_DENIED,
   userNamedIn
 } from '../protocol/index.ts'
-import { type Account, ANY_HOST, type Decision, type Host } from './account.ts'
+import type { Account, Decision } from './account.ts'
 import type { HandlerResult } from './audit/trail.ts'
 import type { GateOptions } from './gateOptions.ts'
-import type { AccessRequirement, Resource, ResourceType } from './model.ts'
 import { needsOf } from './needs.ts'
 import { provenAccount, type SecretVerifier } from './proof.ts'
 import { appliesToClient, isForMessages, topicNeed } from './resources.ts'
 import type { Rules } from './rules.ts'
-import { has, nameIn, type Origin, type Sender, senderOf } from './sender.ts'
 
 /** Replaces the name of a resource in a rejection that must not reveal it. */
 const SECRET_NAME = '(that of the message)'
@@ -34,18 +40,16 @@ export class AccessGate {
   readonly #o: GateOptions
   /** The permission of operators. */
   readonly operating: readonly AccessRequirement[]
+  /** Whether requests are checked at all. */
+  isOn: boolean
   /** Whether a proxy has demanded checks for its clients, see `Enforcement`. */
   #isEnforcementRequested: boolean = false
   #onEnforcementRequested: () => void = () => {}
 
   constructor(options: GateOptions) {
     this.#o = options
+    this.isOn = options.unsigned !== null || options.exemptCodes !== null
     this.operating = [{ resource: { type: 'Cluster', name: options.cluster }, actions: UPDATE }]
-  }
-
-  /** Whether requests are checked at all. */
-  get isOn(): boolean {
-    return this.#o.unsigned !== null || this.#o.exemptCodes !== null || this.#isEnforcementRequested
   }
 
   /** The `Strictness` in effect, without the demands of proxies. */
@@ -66,7 +70,7 @@ export class AccessGate {
       (this.#o.unsigned?.size === 0 && this.#o.exemptCodes?.size === 0)
     )
       return
-    this.#isEnforcementRequested = true
+    this.isOn = this.#isEnforcementRequested = true
     this.#onEnforcementRequested()
   }
 
@@ -77,7 +81,7 @@ export class AccessGate {
 
   /** Returns whether the sender of this request was authenticated. */
   authenticates(request: RemotingCommand): boolean {
-    return this.knowsUsers || has(request, Enforcement.AUTHENTICATION)
+    return this.knowsUsers || hasField(request, Enforcement.AUTHENTICATION)
   }
 
   /** Whether clients are authenticated. */
@@ -172,8 +176,8 @@ export class AccessGate {
   ): RemotingCommand | null {
     const { code } = request
     const { cluster, unsigned, accounts } = this.#o
-    const isRequired = has(request, Enforcement.AUTHORIZATION)
-    const mustSign = has(request, Enforcement.AUTHENTICATION)
+    const isRequired = hasField(request, Enforcement.AUTHORIZATION)
+    const mustSign = hasField(request, Enforcement.AUTHENTICATION)
     if (isRequired || mustSign) this.expectEnforcement()
     if (!this.isOn || rules.get(code)?.open === true) return null
     if (this.#trusts(origin)) return null
@@ -181,7 +185,7 @@ export class AccessGate {
       const mustAuthenticate = mustSign || unsigned?.has(code) === false
       const failure = mustAuthenticate ? this.#unauthenticated(request, origin, proof) : null
       if (failure !== null) return failure
-      const account = accounts.find(nameIn(request))
+      const account = accounts.find(accessKeyOf(request))
       if (account?.isTrustedFrom(origin.remoteHostBytes) === true) {
         this.#o.trusted?.(origin, account.name)
         return null
@@ -206,7 +210,7 @@ export class AccessGate {
    */
   throttled(request: RemotingCommand, origin: Origin, check: () => HandlerResult): HandlerResult {
     const { guesses, rules, words } = this.#o
-    const name = nameIn(request)
+    const name = accessKeyOf(request)
     if (name === '' || guesses === undefined || guesses.allows(name, origin)) return check()
     if (rules.get(request.code)?.open === true) return check()
     const reason = `${words.badSignature(name)} (too many failures from this address; try again later)`
@@ -278,13 +282,13 @@ export class AccessGate {
   signerOf(request: RemotingCommand): string {
     if (!this.isOn) return ''
     const isUnchecked =
-      this.#o.unsigned?.has(request.code) === true && !has(request, Enforcement.AUTHENTICATION)
-    return isUnchecked ? '' : (this.account(nameIn(request))?.name ?? '')
+      this.#o.unsigned?.has(request.code) === true && !hasField(request, Enforcement.AUTHENTICATION)
+    return isUnchecked ? '' : (this.account(accessKeyOf(request))?.name ?? '')
   }
 
-  /** Returns whether clients at this address need no account. */
-  isTrusted(origin: Origin): boolean {
-    return this.#o.accounts.trusts(origin.remoteHostBytes)
+  /** Returns whether a request that has passed the gate is signed, or from a trusted address. */
+  identifies(request: RemotingCommand, origin: Origin): boolean {
+    return this.signerOf(request) !== '' || this.#o.accounts.trusts(origin.remoteHostBytes)
   }
 
   /** Returns the account whose quotas apply to a request that has passed the gate; '' if none. */
@@ -313,7 +317,7 @@ export class AccessGate {
     type: ResourceType,
     name: string,
     actions: readonly Action[],
-    origin: Host
+    origin: ClientHost
   ): Decision {
     const owner = type === 'Group' ? this.#o.ownerOfGroup?.(name) : undefined
     return account.decide(type, owner ?? name, actions, origin)
@@ -412,7 +416,7 @@ export class AccessGate {
     proof: SecretVerifier
   ): RemotingCommand | null {
     const { accounts, words, guesses } = this.#o
-    const name = nameIn(request)
+    const name = accessKeyOf(request)
     const reject = (reason: string, remark = reason): RemotingCommand =>
       this.#rejected(request, origin, reason, { remark, isAuthenticated: false })
     if (name === '') return reject(words.missingUser)

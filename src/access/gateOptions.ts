@@ -1,9 +1,9 @@
 import type { Logger } from '../platform/index.ts'
+import type { Origin, RemotingCommand } from '../protocol/index.ts'
 import type { Account, Decision } from './account.ts'
 import type { PasswordGuesses } from './passwordGuesses.ts'
 import type { RejectionTexts } from './rejectionTexts.ts'
 import type { Rules } from './rules.ts'
-import type { Denial, Origin } from './sender.ts'
 
 /** The users of a server, or the accounts of 4.x. */
 export interface Accounts {
@@ -42,4 +42,17 @@ export interface GateOptions {
   readonly denied?: (denial: Denial) => void
   /** Returns the group whose policy applies to a group name; by default that group itself. */
   readonly ownerOfGroup?: (name: string) => string
+}
+
+/** A request that the gate has rejected. */
+export interface Denial {
+  /** Has only its code and its account if a handler checked the permission. */
+  readonly request: RemotingCommand
+  readonly origin: Origin
+  /** The topic or group for which a permission is missing, such as `Topic:Orders`. */
+  readonly resource: string | null
+  /** May be more detailed than the response. */
+  readonly reason: string
+  readonly isAuthenticated: boolean
+  readonly response: RemotingCommand
 }

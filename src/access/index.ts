@@ -1,4 +1,4 @@
-export { Account, type AccountOptions, ANY_HOST, type Decision } from './account.ts'
+export { Account, type AccountOptions, type Decision } from './account.ts'
 export { type Attempt, auditingOf, shortened } from './audit/describe.ts'
 export {
   AUDIT_STREAMS,
@@ -11,7 +11,6 @@ export { AuthError } from './error.ts'
 export { AccessGate } from './gate.ts'
 export type { Accounts } from './gateOptions.ts'
 export {
-  type AccessRequirement,
   checkedAcl,
   isSameUser,
   parseUser,
@@ -30,4 +29,3 @@ export * from './protocolRules.ts'
 export { rejectionTexts4, rejectionTexts5 } from './rejectionTexts.ts'
 export { consumerNeeds, groupNeed, redeliveryNeeds, topicNeed } from './resources.ts'
 export { brokerRules, nameServerRules, proxyRules, type Rules } from './rules.ts'
-export { type Origin, type Sender, senderOf } from './sender.ts'

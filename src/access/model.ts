@@ -1,9 +1,10 @@
 import {
   ACTIONS,
   type AclInfo,
-  type Action,
   encodeAddress,
   type PolicyEntryInfo,
+  RESOURCE_TYPES,
+  type ResourceType,
   type UserInfo
 } from '../protocol/index.ts'
 import { AuthError } from './error.ts'
@@ -13,21 +14,6 @@ export interface User {
   readonly password: string
   readonly isSuper: boolean
   readonly enabled: boolean
-}
-
-export const RESOURCE_TYPES = ['Cluster', 'Namespace', 'Topic', 'Group'] as const
-export type ResourceType = (typeof RESOURCE_TYPES)[number]
-
-/** A topic, a group or the cluster, as a request names it. */
-export interface Resource {
-  readonly type: ResourceType
-  readonly name: string
-}
-
-/** A resource that a request touches. Any one of the actions suffices. */
-export interface AccessRequirement {
-  readonly resource: Resource
-  readonly actions: readonly Action[]
 }
 
 /** Resources of a policy entry, from one exact name to all. */

@@ -1,3 +1,4 @@
+import type { AccessRequirement } from '../protocol/index.ts'
 import {
   type Action,
   type Named,
@@ -6,7 +7,6 @@ import {
   replyTopic
 } from '../protocol/index.ts'
 import { AuthError } from './error.ts'
-import type { AccessRequirement } from './model.ts'
 import { consumerNeeds, handleNeeds, topicNeed } from './resources.ts'
 import { REPLY, type Rules } from './rules.ts'
 
@@ -28,8 +28,8 @@ export function needsOf(
     const name = all === 'Cluster' ? cluster : EVERYTHING
     return [{ resource: { type: all, name }, actions }]
   }
-  const topic = nameIn(request, rule.topic, 'topic')
-  const group = nameIn(request, rule.group, 'group')
+  const topic = accessKeyOf(request, rule.topic, 'topic')
+  const group = accessKeyOf(request, rule.group, 'group')
   if (rule.replies === true && topic === replyTopic(cluster)) return [topicNeed(topic, REPLY)]
   const needs = rule.more?.(request).flatMap(named => namedNeeds(named, actions)) ?? []
   const named = { ...(group === '' ? {} : { group }), topics: topic === '' ? [] : [topic] }
@@ -43,7 +43,7 @@ function namedNeeds(named: Named, ofRule: readonly Action[]): AccessRequirement[
   return consumerNeeds(group, topics, actions)
 }
 
-function nameIn(request: RemotingCommand, field: string | undefined, what: string): string {
+function accessKeyOf(request: RemotingCommand, field: string | undefined, what: string): string {
   if (field === undefined) return ''
   const isOptional = field.endsWith('?')
   // Handlers do not trim names either.

@@ -1,12 +1,11 @@
 import type { Logger, Platform } from '../platform/index.ts'
-import type { InitialUser, RemotingCommand } from '../protocol/index.ts'
+import type { InitialUser, Origin, RemotingCommand } from '../protocol/index.ts'
 import { Account } from './account.ts'
 import { type AuditFiles, AuditTrail, type HandlerResult } from './audit/trail.ts'
 import { AccessGate } from './gate.ts'
 import { PasswordGuesses } from './passwordGuesses.ts'
 import { rejectionTexts5 } from './rejectionTexts.ts'
 import type { Rules } from './rules.ts'
-import type { Origin } from './sender.ts'
 
 export interface OperatorsGateOptions {
   readonly users: readonly InitialUser[]

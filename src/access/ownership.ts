@@ -1,8 +1,9 @@
 /** `Pub` on a topic covers the account's own messages and jobs only. */
+
+import type { Sender } from '../protocol/index.ts'
 import { READ, SENT_BY, SENT_FOR, UPDATE } from '../protocol/index.ts'
 import type { AccessGate } from './gate.ts'
 import { topicNeed } from './resources.ts'
-import type { Sender } from './sender.ts'
 
 /** The permissions that extend to the messages and jobs of other accounts. */
 const FOR_OTHERS = { see: READ, change: UPDATE } as const
@@ -14,7 +15,7 @@ export type OwnedUse = keyof typeof FOR_OTHERS
  * Something without an account belongs to nobody.
  */
 export function mayUseOwned(
-  gate: AccessGate,
+  gate: Pick<AccessGate, 'allows'>,
   sender: Sender,
   use: OwnedUse,
   topic: string,
@@ -29,7 +30,7 @@ export function mayUseOwned(
  * SENT_FOR: the broker replaces them.
  */
 export function mayUseMessage(
-  gate: AccessGate,
+  gate: Pick<AccessGate, 'allows'>,
   sender: Sender,
   use: OwnedUse,
   topic: string,

@@ -1,5 +1,5 @@
 import { BoundedMap, backoffMs, type Clock, networkOf } from '../platform/index.ts'
-import type { Origin } from './sender.ts'
+import type { Origin } from '../protocol/index.ts'
 
 /** Wrong passwords that cause no pause. */
 const FREE_FAILURES = 5

@@ -1,10 +1,10 @@
+import type { Resource } from '../protocol/index.ts'
 import { type AclInfo, type Action, type PolicyEntryInfo, SystemTopic } from '../protocol/index.ts'
 import {
   type AddressRange,
   isInRange,
   parseRange,
   parseResource,
-  type Resource,
   type ResourcePattern
 } from './model.ts'
 

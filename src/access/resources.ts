@@ -1,3 +1,4 @@
+import type { AccessRequirement } from '../protocol/index.ts'
 import {
   type Action,
   DLQ_PREFIX,
@@ -10,7 +11,6 @@ import {
   SUB,
   TOOLS_GROUP
 } from '../protocol/index.ts'
-import type { AccessRequirement } from './model.ts'
 
 /** Groups of JMS destinations and of MQTT's shared subscriptions, also in names of retry topics. */
 const DESTINATION_GROUP = /^JMS-|-[0-9a-f]{16}(_|$)/

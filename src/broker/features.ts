@@ -48,7 +48,7 @@ import { gatewayHandlers } from './features/gateways/index.ts'
 import { KeyedMode } from './features/keyed/index.ts'
 import { LiteService } from './features/lite/index.ts'
 import { ConcurrentMode, OrderedMode, pinnedPops } from './features/pop/index.ts'
-import { metered } from './features/quotas/index.ts'
+import { type Quotas, quotas } from './features/quotas/index.ts'
 import { requestReplyHandlers } from './features/reply/index.ts'
 import { consumerSendBack, RepeatedRequests, resendMessage } from './features/retry/index.ts'
 import type { Sites } from './features/sites/index.ts'
@@ -65,8 +65,8 @@ import { SendPath, sending } from './produce/send/index.ts'
 /** The features of one broker, and the parts of them that its shared services need. */
 export interface Features {
   /** In the order in which they start, lead and stop. */
-  readonly all: readonly Feature<AdminContext>[]
-  /** The handlers of all features, wrapped with quota checks. */
+  readonly all: readonly Feature<never>[]
+  /** The handlers of all features, each inside all `around` hooks. */
   readonly handlers: readonly Handler[]
   readonly fastPaths: FastPaths
   readonly lite: LightUse
@@ -85,7 +85,11 @@ function requests<Context>(handlers: Handlers<Context>): Feature<Context> {
 
 /** Creates all features. A new one takes one line in `all`. */
 export function createFeatures(
-  broker: AdminContext & { readonly sites: Sites; readonly audit: BrokerAudit },
+  broker: AdminContext & {
+    readonly sites: Sites
+    readonly audit: BrokerAudit
+    readonly quotas: Quotas
+  },
   member: Member,
   clientTracking: Feature,
   fail: (reason: string) => void
@@ -110,12 +114,12 @@ export function createFeatures(
   const drains: DrainService = new DrainService(broker, sends.validator, () =>
     all.flatMap(({ drain }) => drain ?? [])
   )
-  const all: Feature<AdminContext>[] = [
+  const all: Feature<typeof broker>[] = [
     // core
     broker.accountsLease,
     broker.stats,
     broker.rates,
-    broker.quotas,
+    quotas(broker),
     // metadata
     { ...clientTracking, ...requests(clientHandlers) },
     {
@@ -199,7 +203,7 @@ export function createFeatures(
     all,
     handlers: all
       .flatMap(feature => handlersOf(feature.handlers?.() ?? {}, broker))
-      .map(metered)
+      .map(handler => all.reduce((inner, feature) => feature.around?.(inner) ?? inner, handler))
       .map(drains.guarded),
     fastPaths: { send: sends.takeFrame, job: jobs.takeFrame, pull: pulls.takeFrame },
     lite,

@@ -12,8 +12,8 @@ import {
   type RemotingCommand,
   type Rule
 } from '../../protocol/index.ts'
+import type { Denial } from '../gateOptions.ts'
 import type { Rules } from '../rules.ts'
-import type { Denial } from '../sender.ts'
 import { Denials } from './denials.ts'
 import {
   type Attempt,

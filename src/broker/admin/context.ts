@@ -7,6 +7,8 @@ import type { LargeResponses } from '../core/largeResponses.ts'
  * context that suffices.
  */
 export interface AdminContext extends ClusterContext, ConsumeContext {
+  readonly gate: ClusterContext['gate']
+  readonly audit: ClusterContext['audit']
   readonly lite: LightUse
   readonly largeResponses: LargeResponses
   /** Wall clock time of the start, ms. */

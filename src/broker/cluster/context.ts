@@ -2,7 +2,6 @@ import type { Stalls } from '../../platform/index.ts'
 import type { QuarantinedStore } from '../../protocol/index.ts'
 import type { SecurityContext } from '../features/accounts/context.ts'
 import type { CopiedMaster } from '../features/migration/copiedMaster.ts'
-import type { MetadataContext } from '../metadata/context.ts'
 import type { Registration } from './registration/registration.ts'
 
 /** This broker's state in failovers between sites. */
@@ -26,7 +25,7 @@ export interface SiteState {
 }
 
 /** This broker's role in its group, and towards name servers and other sites. */
-export interface ClusterContext extends MetadataContext, SecurityContext {
+export interface ClusterContext extends SecurityContext {
   readonly registration: Registration
   /** The RocketMQ master that the group copies; null if there is none. */
   readonly migration: CopiedMaster | null

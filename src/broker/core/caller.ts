@@ -1,5 +1,5 @@
-import { type Origin, type Sender, senderOf } from '../../access/index.ts'
 import type { RemotingCommand } from '../../protocol/index.ts'
+import { type Origin, type Sender, senderOf } from '../../protocol/index.ts'
 import type { Connection, FailedAt } from '../../remoting/index.ts'
 import { hostOf } from './limits/index.ts'
 
@@ -28,6 +28,9 @@ export interface Caller {
   /** Gets the place of the message that a kept send-back means. */
   readonly onFound?: (at: FailedAt) => void
 }
+
+/** Null if the response is sent later through `caller.connection.respond`, or never. */
+export type HandlerResult = RemotingCommand | null | Promise<RemotingCommand | null>
 
 /** Responds to a request that was held or forwarded. */
 export function respondTo(caller: Caller, request: RemotingCommand, reply: RemotingCommand): void {

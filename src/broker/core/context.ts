@@ -1,14 +1,14 @@
-import type { AccessGate, AuditTrail } from '../../access/index.ts'
 import type { Logger, Platform } from '../../platform/index.ts'
 import type { RemotingClient, RemotingServer } from '../../remoting/index.ts'
 import type { Store } from '../../store/index.ts'
 import type { LiveConfig } from '../config/index.ts'
 import type { AccountsLease } from '../features/accounts/accountsLease.ts'
 import type { ClusterMetadata } from '../features/clusterMetadata/index.ts'
-import type { Quotas } from '../features/quotas/quotas.ts'
+import type { Audit, Gate } from './access.ts'
 import type { LeaderTerm } from './leaderTerm.ts'
 import type { FairLimits } from './limits/index.ts'
 import type { MemberLinks } from './members/memberLinks.ts'
+import type { Metering } from './metering.ts'
 import type { Secrets } from './secrets/index.ts'
 import type { BrokerStats, MemoryReports, RuntimeRates } from './stats/index.ts'
 
@@ -33,15 +33,15 @@ export interface CoreContext {
   /** Limits that clients share. */
   readonly limits: FairLimits
   /** Quotas of accounts. */
-  readonly quotas: Quotas
+  readonly quotas: Metering
   readonly stats: BrokerStats
   /** Messages stored and pulled per second, and the utilization of the event loop. */
   readonly rates: RuntimeRates
   readonly memoryReports: MemoryReports
   /** Decides what clients may do; everything if no access control is configured. */
-  readonly gate: AccessGate
+  readonly gate: Gate
   readonly accountsLease: AccountsLease
-  readonly audit: AuditTrail
+  readonly audit: Audit
   /** `brokerIP1:port`, as clients and name servers know it. */
   readonly address: string
   /** `address` as 8 or 20 bytes: the store host of messages. */

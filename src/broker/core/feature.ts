@@ -4,7 +4,7 @@ import type { MetadataKind } from '../features/clusterMetadata/index.ts'
 import type { DrainStep } from '../features/drain/step.ts'
 import type { CoreContext } from './context.ts'
 import type { MetricFamilies } from './families.ts'
-import type { Handlers } from './handler.ts'
+import type { Handler, Handlers } from './handler.ts'
 import type { LeaderTerm } from './leaderTerm.ts'
 import type { PinnedMessages } from './pinned.ts'
 
@@ -15,6 +15,8 @@ import type { PinnedMessages } from './pinned.ts'
 export interface Feature<Context = CoreContext> {
   /** Returns the handlers of its request codes. Called once, before the start. */
   handlers?(): Handlers<Context>
+  /** Wraps the handler of each request, of any feature. A later feature's wrapper runs first. */
+  around?(handler: Handler): Handler
   /**
    * Begins work that every member does. Called once, before the server accepts clients. The Raft
    * node runs already, so `roleChanged` and `lead` may have been called.

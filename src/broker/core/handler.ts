@@ -7,13 +7,10 @@ import {
   type RequestOf,
   typedRequest
 } from '../../protocol/index.ts'
-import type { Caller } from './caller.ts'
+import type { Caller, HandlerResult } from './caller.ts'
 import type { CoreContext } from './context.ts'
 
-export type { Caller }
-
-/** Null if the response is sent later through `caller.connection.respond`, or never. */
-export type HandlerResult = RemotingCommand | null | Promise<RemotingCommand | null>
+export type { Caller, HandlerResult }
 
 /**
  * Handles a request. An exception or rejection results in SYSTEM_ERROR (1) with its message. If the

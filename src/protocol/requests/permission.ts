@@ -18,6 +18,21 @@ export const ACTIONS = [
 ] as const
 export type Action = (typeof ACTIONS)[number]
 
+export const RESOURCE_TYPES = ['Cluster', 'Namespace', 'Topic', 'Group'] as const
+export type ResourceType = (typeof RESOURCE_TYPES)[number]
+
+/** A topic, a group or the cluster, as a request names it. */
+export interface Resource {
+  readonly type: ResourceType
+  readonly name: string
+}
+
+/** A resource that a request touches. Any one of the actions suffices. */
+export interface AccessRequirement {
+  readonly resource: Resource
+  readonly actions: readonly Action[]
+}
+
 /** Resources that a request names in a list or in its body. */
 export interface Named {
   readonly group?: string

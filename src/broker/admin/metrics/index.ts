@@ -1,7 +1,6 @@
 import type { ClusterContext } from '../../cluster/context.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
 import type { Feature } from '../../core/feature.ts'
-import { quotaMetrics } from '../../features/quotas/metrics.ts'
 import { clientMetrics } from './clients.ts'
 import { conditionMetrics, lossMetrics } from './conditions.ts'
 import { lagMetrics } from './lag.ts'
@@ -27,7 +26,6 @@ export function brokerMetrics(broker: ClusterContext & ConsumeContext): Feature 
       clientMetrics(broker, families)
       limitMetrics(broker, families)
       memoryMetrics(broker, families)
-      quotaMetrics(broker, families)
       lossMetrics(broker, families)
       tieredMetrics(broker, families)
       await conditionMetrics(broker, families)

@@ -1,10 +1,7 @@
 import {
   accessQueryRules,
-  type Origin,
   protocolPermissions,
-  type SecretVerifier,
-  type Sender,
-  senderOf
+  type SecretVerifier
 } from '../../../access/index.ts'
 import {
   AccessField,
@@ -13,11 +10,14 @@ import {
   encodeHost,
   fileVersionsText,
   isTextSignedWith,
+  type Origin,
   parseHostText,
   type RemotingCommand,
   request as remotingRequest,
   response,
   responseTo,
+  type Sender,
+  senderOf,
   YamlError
 } from '../../../protocol/index.ts'
 import { CLUSTER } from '../../../store/index.ts'

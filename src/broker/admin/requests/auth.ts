@@ -25,7 +25,6 @@ import { isBySuper } from '../../features/accounts/auth/index.ts'
 import type { SecurityContext } from '../../features/accounts/context.ts'
 import { renewMemberKey } from '../../features/accounts/rotation/index.ts'
 import type { MetadataKind } from '../../features/clusterMetadata/index.ts'
-import { DEFAULT_QUOTAS } from '../../features/quotas/index.ts'
 import { INVALID_KEEP_OLD, keepOldMsOf } from './keepOld.ts'
 import { invalidParameter, success } from './rejections.ts'
 
@@ -148,7 +147,7 @@ export const authAdminHandlers = catching<SecurityContext>(denial, {
     if (broker.auth.user(username)?.isSuper === true) checkSuper(request, broker, 'update')
     checkBackups(request, broker, username)
     await broker.auth.deleteUser(username)
-    if (username !== DEFAULT_QUOTAS) await broker.quotas.change(username, () => ({}))
+    await broker.quotas.accountDeleted(username)
     return success()
   },
 

@@ -1,6 +1,5 @@
 import type { Handlers } from '../../core/handler.ts'
 import type { MetadataKind } from '../../features/clusterMetadata/index.ts'
-import { quotaAdminHandlers } from '../../features/quotas/requests.ts'
 import type { AdminContext } from '../context.ts'
 import { accessAdminHandlers, accountKinds, checkAccess } from './access.ts'
 import { authAdminHandlers, authKinds } from './auth.ts'
@@ -38,7 +37,6 @@ export const adminHandlers: Handlers<AdminContext> = {
   ...replicationAdminHandlers,
   ...accessAdminHandlers,
   ...authAdminHandlers,
-  ...quotaAdminHandlers,
   ...checkAccess
 }
 

@@ -1,4 +1,5 @@
-import { type Sender, topicNeed } from '../../../access/index.ts'
+import { topicNeed } from '../../../access/index.ts'
+import type { Sender } from '../../../protocol/index.ts'
 import {
   compareText,
   type FoundMessages,

@@ -1,4 +1,5 @@
-import { groupNeed, type Sender, topicNeed } from '../../../access/index.ts'
+import { groupNeed, topicNeed } from '../../../access/index.ts'
+import type { Sender } from '../../../protocol/index.ts'
 import {
   BODY_CORRECTED,
   compareText,

@@ -16,7 +16,6 @@ import { StoreError, UpgradeRequiredError } from '../../../store/index.ts'
 import { clientOf, originOf, respondTo } from '../../core/caller.ts'
 import type { Caller, Handler, HandlerResult } from '../../core/handler.ts'
 import { directCaller, markNotLeader, unwrapForwarded } from '../../core/members/mark.ts'
-import { quotaResponse, REJECTION_DELAY_MS } from '../../features/quotas/index.ts'
 import { isCommitOfMember } from '../../metadata/clients/index.ts'
 import { LimitReachedError } from '../../metadata/topics/index.ts'
 import type { ClusterContext } from '../context.ts'
@@ -175,7 +174,7 @@ export class Dispatcher {
         connection,
         () =>
           this.#denial(handler, request, connection) ??
-          this.#connectionRejection(request, connection) ??
+          (gate.isOn ? this.#broker.quotas.connectionRejection(request, connection) : null) ??
           handle(request, connection)
       )
     if (!sites.restored.isOutdated || handler.servedAfterRemoval === true) return check
@@ -195,18 +194,6 @@ export class Dispatcher {
     const denial = gate.rejection(request, from)
     const isUncertain = denial !== null && accountsLease.isExpired && !handler.aboutThisMember
     return isUncertain ? accountsLease.rejection() : denial
-  }
-
-  /** Counts the connection for its account, or closes it if the account has too many. */
-  #connectionRejection(request: RemotingCommand, connection: Connection): RemotingCommand | null {
-    const { gate, quotas, platform } = this.#broker
-    if (connection.account || !gate.isOn) return null
-    const signer = gate.signerOf(request)
-    if (signer === '' && !gate.isTrusted(connection)) return null
-    const rejection = quotas.connect(connection, signer)
-    if (rejection === null) return null
-    platform.clock.after(REJECTION_DELAY_MS, () => connection.close(rejection.remark))
-    return quotaResponse(rejection)
   }
 
   /**

@@ -25,8 +25,8 @@ import type { Connection } from '../../../remoting/index.ts'
 import { type PullResult, PullStatus, REPAIR_TIMEOUT_MS } from '../../../store/index.ts'
 import type { Handle, Handlers } from '../../core/handler.ts'
 import { SkippedMessages } from '../../features/changedFilters/skippedMessages.ts'
+import { flowOf, quotaResponse } from '../../core/metering.ts'
 import { FollowerReads } from '../../features/followerReads/followerReads.ts'
-import { flowOf, quotaResponse } from '../../features/quotas/index.ts'
 import {
   isLogical,
   logicalResponse,

@@ -1,15 +1,15 @@
-import type { AccessGate } from '../../../access/index.ts'
 import type { Logger, Platform, Timer } from '../../../platform/index.ts'
 import { type RemotingCommand, ResponseCode, response } from '../../../protocol/index.ts'
 import type { Store } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
+import type { Gate } from '../../core/access.ts'
 
 interface Needs {
   readonly platform: Platform
   readonly logger: Logger
   readonly config: LiveConfig
   readonly store: Store
-  readonly gate: AccessGate
+  readonly gate: Gate
 }
 
 /** Intervals of the checks, while the lease is valid and while clients wait for it, ms. */

@@ -1,9 +1,5 @@
-import {
-  type AccessGate,
-  type AccessRequirement,
-  type Sender,
-  topicNeed
-} from '../../../access/index.ts'
+import { topicNeed } from '../../../access/index.ts'
+import type { AccessRequirement, Sender } from '../../../protocol/index.ts'
 import {
   BatchReader,
   decodeProperties,
@@ -15,6 +11,7 @@ import {
   type SendHeader,
   SUB
 } from '../../../protocol/index.ts'
+import type { Gate } from '../../core/access.ts'
 import type { PropertyScan } from '../../produce/validation/propertyScan.ts'
 import { ILLEGAL, type SendRejection } from '../../produce/validation/rejection.ts'
 
@@ -31,7 +28,7 @@ export function destinationRejection(
   scan: PropertyScan,
   topic: string,
   sender: Sender,
-  gate: AccessGate
+  gate: Gate
 ): SendRejection | null {
   const denial = gate.isOn ? gate.checkPermissions(sender, needsOf(scan, topic)) : null
   return denial === null ? null : { code: denial.code, remark: denial.remark ?? '' }
@@ -46,7 +43,7 @@ export function forwardRejection(
   { topic, properties, batch }: SendHeader,
   body: Buffer,
   sender: Sender,
-  gate: AccessGate
+  gate: Gate
 ): SendRejection | null {
   if (!gate.isOn) return null
   const check = (source: Buffer, start: number, end: number): SendRejection | null => {

@@ -1,4 +1,5 @@
-import { AuthError, mayUseMessage, type Sender } from '../../../access/index.ts'
+import { AuthError, mayUseMessage } from '../../../access/index.ts'
+import type { Sender } from '../../../protocol/index.ts'
 import {
   decodeStoredMessage,
   MessageProperty,

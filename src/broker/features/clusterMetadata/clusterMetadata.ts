@@ -1,4 +1,3 @@
-import type { AccessGate } from '../../../access/index.ts'
 import {
   forEachConcurrently,
   KeyedMutex,
@@ -15,6 +14,7 @@ import {
   ValueMap
 } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
+import type { Gate } from '../../core/access.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { STATE_FULL } from '../../core/limits/index.ts'
 import type { Commit, MetadataKind } from './kind.ts'
@@ -94,7 +94,7 @@ export function isJoining({ tables }: Pick<Store, 'tables'>): boolean {
 }
 
 /** Returns whether a new group must wait for another one, which may have revoked its accounts. */
-export function hasAccounts({ gate, config }: { gate: AccessGate; config: LiveConfig }): boolean {
+export function hasAccounts({ gate, config }: { gate: Gate; config: LiveConfig }): boolean {
   return gate.isOn || config.settings.initialUsers.length > 0
 }
 

@@ -15,6 +15,7 @@ import type { MessageInput, TopicSettings } from '../../../store/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Caller } from '../../core/handler.ts'
+import type { AccountUsage } from '../../core/metering.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import type { SendPath } from '../../produce/send/index.ts'
 import {
@@ -26,7 +27,6 @@ import {
 } from '../../produce/validation/index.ts'
 import { illegal, topicRejection } from '../deduplication/checks.ts'
 import { deferredForDrain } from '../drain/step.ts'
-import type { AccountUsage } from '../quotas/index.ts'
 
 type Completion = RequestOf<'COMPLETE_MESSAGE'> | RequestOf<'COMPLETE_MESSAGES'>
 

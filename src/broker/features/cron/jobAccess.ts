@@ -1,18 +1,14 @@
-import {
-  type AccessGate,
-  AuthError,
-  mayUseOwned,
-  type Sender,
-  topicNeed
-} from '../../../access/index.ts'
+import { AuthError, mayUseOwned, topicNeed } from '../../../access/index.ts'
+import type { Sender } from '../../../protocol/index.ts'
 import { encodeHost, PUB, RequestCode } from '../../../protocol/index.ts'
+import type { Gate } from '../../core/access.ts'
 import { accountOf, type JobDefinition } from './jobTable.ts'
 
 /** Placeholder address for jobs of versions that did not record it. */
 const UNKNOWN_HOST = '0.0.0.0'
 
 /** Throws AuthError unless the sender may replace or remove the job. */
-export function checkOwner(gate: AccessGate, sender: Sender, job: JobDefinition): void {
+export function checkOwner(gate: Gate, sender: Sender, job: JobDefinition): void {
   if (mayUseOwned(gate, sender, 'change', job.topic, accountOf(job))) return
   throw new AuthError(
     `the job ${job.key} belongs to another account: changing it needs Update on Topic:${job.topic}`
@@ -20,7 +16,7 @@ export function checkOwner(gate: AccessGate, sender: Sender, job: JobDefinition)
 }
 
 /** Returns whether the account that wrote the job may no longer publish to its topic. */
-export function isSuspended(gate: AccessGate, job: JobDefinition): boolean {
+export function isSuspended(gate: Gate, job: JobDefinition): boolean {
   const user = accountOf(job)
   if (user === undefined) return false
   const host = job.author?.host ?? UNKNOWN_HOST

@@ -30,6 +30,8 @@ import type { Feature } from '../../core/feature.ts'
 import { type Caller, catching, type Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
+import type { AccountUsage } from '../../core/metering.ts'
+import { AHEAD_MS_MAX } from '../../core/metering.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import {
   FENCED,
@@ -43,7 +45,6 @@ import {
 import type { ScheduleContext } from '../../schedule/context.ts'
 import { illegal, keyRejection, topicRejection } from '../deduplication/checks.ts'
 import type { Drain, DrainStep } from '../drain/step.ts'
-import { type AccountUsage, AHEAD_MS_MAX } from '../quotas/index.ts'
 import { isSuspended } from './jobAccess.ts'
 import {
   accountOf,

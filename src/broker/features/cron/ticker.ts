@@ -1,5 +1,5 @@
-import type { Sender } from '../../../access/index.ts'
 import { pushTo, reasonOf } from '../../../platform/index.ts'
+import type { Sender } from '../../../protocol/index.ts'
 import {
   CLUSTER,
   type MessageInput,

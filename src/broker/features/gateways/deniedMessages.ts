@@ -1,5 +1,13 @@
-import { type AccessGate, ANY_HOST, type Sender, topicNeed } from '../../../access/index.ts'
-import { decodeHost, type GatewayMessage, PUB, ResponseCode } from '../../../protocol/index.ts'
+import { topicNeed } from '../../../access/index.ts'
+import {
+  ANY_HOST,
+  decodeHost,
+  type GatewayMessage,
+  PUB,
+  ResponseCode,
+  type Sender
+} from '../../../protocol/index.ts'
+import type { Gate } from '../../core/access.ts'
 import type { SendRejection } from '../../produce/validation/index.ts'
 
 /**
@@ -7,7 +15,7 @@ import type { SendRejection } from '../../produce/validation/index.ts'
  * user and topic, and for each address only if the user's permissions depend on that.
  */
 export function deniedMessages(
-  gate: AccessGate,
+  gate: Gate,
   gateway: Sender,
   messages: readonly GatewayMessage[]
 ): ReadonlyMap<GatewayMessage, SendRejection> {
@@ -43,7 +51,7 @@ export function deniedMessages(
 }
 
 function rejectionOf(
-  gate: AccessGate,
+  gate: Gate,
   gateway: Sender,
   { account, topic, bornHost }: GatewayMessage
 ): SendRejection | null {

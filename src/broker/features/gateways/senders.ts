@@ -1,10 +1,11 @@
 import { getOrInsert } from '../../../platform/index.ts'
 import { type GatewayMessage, type GatewayStored, ResponseCode } from '../../../protocol/index.ts'
 import type { MessageInput, TopicSettings } from '../../../store/index.ts'
+import type { AccountUsage, Metering } from '../../core/metering.ts'
+import { REJECTION_DELAY_MS } from '../../core/metering.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import type { SendPath } from '../../produce/send/index.ts'
 import type { SendRejection } from '../../produce/validation/index.ts'
-import { type AccountUsage, type Quotas, REJECTION_DELAY_MS } from '../quotas/index.ts'
 
 /**
  * Gateways make their clients wait for a rate, because many cannot retry. Only messages that do not
@@ -21,11 +22,11 @@ interface Sent {
 
 /** Applies the quotas of the accounts whose messages are in one request of a gateway. */
 export class Senders {
-  readonly #quotas: Quotas
+  readonly #quotas: Metering
   readonly #congestion: SendPath['congestion']
   readonly #sent = new Map<AccountUsage, { bytes: number; topics: Map<string, Sent> }>()
 
-  constructor(quotas: Quotas, congestion: SendPath['congestion']) {
+  constructor(quotas: Metering, congestion: SendPath['congestion']) {
     this.#quotas = quotas
     this.#congestion = congestion
   }

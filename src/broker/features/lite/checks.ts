@@ -1,4 +1,4 @@
-import type { Sender } from '../../../access/index.ts'
+import type { Sender } from '../../../protocol/index.ts'
 import { type RemotingCommand, ResponseCode, response, TopicPerm } from '../../../protocol/index.ts'
 import { POP_MESSAGES_MAX } from '../../../store/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'

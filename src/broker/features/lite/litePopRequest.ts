@@ -1,5 +1,5 @@
-import type { Sender } from '../../../access/index.ts'
 import type { Platform } from '../../../platform/index.ts'
+import type { Sender } from '../../../protocol/index.ts'
 import {
   type FieldTexts,
   missing,

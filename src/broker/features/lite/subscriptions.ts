@@ -1,4 +1,5 @@
-import { consumerNeeds, type Sender } from '../../../access/index.ts'
+import { consumerNeeds } from '../../../access/index.ts'
+import type { Sender } from '../../../protocol/index.ts'
 import {
   isLiteTopicName,
   type LiteSubscription,

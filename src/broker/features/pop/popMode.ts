@@ -6,6 +6,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { PopCheckpoint, StoreTables, TopicSettings } from '../../../store/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
+import { flowOf } from '../../core/metering.ts'
 import { checkPop } from '../delivery/checks.ts'
 import { committedQueues } from '../delivery/commits.ts'
 import type { MessageState, QueuePosition, Tracked } from '../delivery/mode.ts'
@@ -19,7 +20,6 @@ import {
   foundResponse,
   logBusyResponse
 } from '../delivery/responses.ts'
-import { flowOf } from '../quotas/index.ts'
 import { PopReader } from './popReader.ts'
 import type { PoppedQueue, PopResult } from './popResult.ts'
 import { readyMs } from './readiness.ts'

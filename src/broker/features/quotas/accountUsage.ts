@@ -11,10 +11,14 @@ import {
   type QuotaValues,
   ResponseCode
 } from '../../../protocol/index.ts'
-import { Backpressure, REJECTION_DELAY_MS } from './backpressure.ts'
+import {
+  AHEAD_MS_MAX,
+  type Overdraft,
+  type QuotaRejection,
+  REJECTION_DELAY_MS
+} from '../../core/metering.ts'
+import { Backpressure } from './backpressure.ts'
 
-/** A request is rejected if its account is further ahead of a rate than this, ms. */
-export const AHEAD_MS_MAX = 1_000
 /** Longest delay of a send's response, ms. Java clients wait for three seconds. */
 const DELAY_MS_MAX = 2_000
 /** Maximum number of an account's reads that are delayed at a time. */
@@ -24,8 +28,6 @@ const DEFERRED_MAX = 2_048
 const FREE_BYTES_PER_SECOND = 4_096
 const FREE_BURST_MS = 60_000
 
-/** Kinds of writes that may exceed the storage quota. Consumers send a `copy` themselves. */
-export type Overdraft = 'retry' | 'copy' | 'command'
 /** Each kind has a rate of its own, and their `total` has a lower one with a large burst. */
 const DEBT_KINDS = ['retry', 'copy', 'command', 'total'] as const
 /** The log times at which the overdrafts of an account are paid for, ms. */
@@ -43,16 +45,6 @@ const COMMAND_DEBT_MS_MAX = 60_000
 
 /** A quota, or the share of the disk that applies without one. */
 export type RejectedBy = QuotaKind | 'disk'
-
-export interface QuotaRejection {
-  readonly code: number
-  readonly remark: string
-}
-
-/** Returns the flow of a subscription's reads. */
-export function flowOf({ group, topic }: { group: string; topic: string }): string {
-  return `${group} ${topic}`
-}
 
 export interface UsageHost {
   readonly clock: Clock

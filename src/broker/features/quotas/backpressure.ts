@@ -1,9 +1,8 @@
 import { type Clock, Rate } from '../../../platform/index.ts'
 import type { RemotingCommand } from '../../../protocol/index.ts'
 import type { Connection, RequestHead } from '../../../remoting/index.ts'
+import { REJECTION_DELAY_MS } from '../../core/metering.ts'
 
-/** Delay of a rejection, in ms, so that a client that retries at once costs little. */
-export const REJECTION_DELAY_MS = 100
 /** Bounds of the time for which a connection is not read after a batch of rejections, ms. */
 const MUTE_MS_MIN = 20
 const MUTE_MS_MAX = 1_000

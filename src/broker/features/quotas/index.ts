@@ -1,7 +1,21 @@
-export { type AccountUsage, AHEAD_MS_MAX, flowOf } from './accountUsage.ts'
-export { REJECTION_DELAY_MS } from './backpressure.ts'
-export { DEFAULT_QUOTAS, QUOTAS } from './definitions.ts'
-export { metered, quotaResponse, untilReadable } from './metered.ts'
-export type { OwnedKind } from './owners.ts'
-export { Quotas } from './quotas.ts'
-export type { AccountStorage } from './storage.ts'
+import type { Feature } from '../../core/feature.ts'
+import { metered } from './metered.ts'
+import { quotaMetrics } from './metrics.ts'
+import { type QuotaContext, Quotas } from './quotas.ts'
+import { quotaAdminHandlers } from './requests.ts'
+
+export { Quotas }
+
+/** The quotas of accounts. The broker's `quotas` enforces them for sends and reads. */
+export function quotas(broker: QuotaContext): Feature<QuotaContext> {
+  const { quotas } = broker
+  return {
+    handlers: () => quotaAdminHandlers,
+    around: handler => metered(handler, broker),
+    lead: term => quotas.lead(term),
+    stop: () => quotas.stop(),
+    closed: connection => quotas.closed(connection),
+    metadata: quotas.metadata,
+    metrics: families => quotaMetrics(broker, families)
+  }
+}

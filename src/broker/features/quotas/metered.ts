@@ -1,31 +1,23 @@
 /** Admits requests by their declarations. `AccountStorage` charges what they then write. */
+
 import { brokerRules, needsOf } from '../../../access/index.ts'
-import { fieldText, type RemotingCommand, response } from '../../../protocol/index.ts'
-import type { CoreContext } from '../../core/context.ts'
+import { fieldText, type RemotingCommand } from '../../../protocol/index.ts'
 import type { Handler, HandlerResult } from '../../core/handler.ts'
-import type { AccountUsage, QuotaRejection } from './accountUsage.ts'
+import type { QuotaRejection } from '../../core/metering.ts'
+import { quotaResponse, untilReadable } from '../../core/metering.ts'
+import type { AccountUsage } from './accountUsage.ts'
+import type { QuotaContext } from './quotas.ts'
 
 /** Approximate size of a command in the log, without its names and body. */
 const COMMAND_BYTES = 64
 /** A server keeps its user's messages in flight until the user has stored this many quotas. */
 const LEASE_QUOTA_FACTOR = 2
 
-export function quotaResponse({ code, remark }: QuotaRejection): RemotingCommand {
-  return response(code, remark)
-}
-
-/** Resolves to null when the account may read, or to the response that rejects it. */
-export function untilReadable(usage: AccountUsage, flow: string): Promise<RemotingCommand | null> {
-  return new Promise(resolve =>
-    usage.slowRead(flow, rejection => resolve(rejection && quotaResponse(rejection)))
-  )
-}
-
 /**
  * Returns the handler with the quotas of its request. The topics and groups that a request may
  * create follow from its access rule, so that no request can be forgotten.
  */
-export function metered(handler: Handler): Handler {
+export function metered(handler: Handler, broker: QuotaContext): Handler {
   const { actions } = handler.permission
   const { claimsNothing, countsAsRead: reads, countsAsCommand: isCommand } = handler
   const isOnly = (action: string): boolean => actions.length === 1 && actions[0] === action
@@ -39,7 +31,7 @@ export function metered(handler: Handler): Handler {
   if (!claims.groups && !reads && !mayFlood) return handler
   return {
     ...handler,
-    handle(request, caller, broker) {
+    handle(request, caller) {
       const usage = broker.quotas.of(caller.account)
       if (usage === null) return handler.handle(request, caller, broker)
       const rejection =
@@ -54,7 +46,11 @@ export function metered(handler: Handler): Handler {
 }
 
 /** Returns whether a server has made the request for the account. */
-function isForUser(request: RemotingCommand, { name }: AccountUsage, broker: CoreContext): boolean {
+function isForUser(
+  request: RemotingCommand,
+  { name }: AccountUsage,
+  broker: QuotaContext
+): boolean {
   return broker.gate.signerOf(request) !== name
 }
 
@@ -67,7 +63,7 @@ function claim(
   request: RemotingCommand,
   usage: AccountUsage,
   claimsTopics: boolean,
-  { quotas, config }: CoreContext
+  { quotas, config }: QuotaContext
 ): QuotaRejection | null {
   if (quotas.storage === null) return null
   for (const { resource } of needsIn(request, config.settings.clusterName)) {
@@ -97,7 +93,7 @@ function storageRejection(
   { countsAsStored, countsAsCommand, preservesWork }: Handler,
   request: RemotingCommand,
   usage: AccountUsage,
-  broker: CoreContext
+  broker: QuotaContext
 ): QuotaRejection | null {
   const { storage } = broker.quotas
   if (countsAsStored) return storage?.rejection(usage, sizeOf(request), true) ?? null
@@ -116,7 +112,7 @@ function storageRejection(
 }
 
 /** Returns whether a server renews or releases a lease, whose loss would be a failed delivery. */
-function keepsLease(request: RemotingCommand, usage: AccountUsage, broker: CoreContext): boolean {
+function keepsLease(request: RemotingCommand, usage: AccountUsage, broker: QuotaContext): boolean {
   const storedBytes = broker.quotas.storage?.ledger.of(usage.name) ?? 0
   return (
     (fieldText(request, 'keepHandle') === 'true' || fieldText(request, 'gateway') !== undefined) &&

@@ -1,11 +1,11 @@
 import { QUOTA_KINDS } from '../../../protocol/index.ts'
-import type { CoreContext } from '../../core/context.ts'
 import type { MetricFamilies, Values } from '../../core/families.ts'
-import type { AccountUsage } from './index.ts'
+import type { AccountUsage } from './accountUsage.ts'
+import type { QuotaContext } from './quotas.ts'
 import { knownAccounts, usedBy } from './requests.ts'
 
 /** Adds the quotas of accounts and their usage. RocketMQ has no such quotas. */
-export function quotaMetrics(broker: CoreContext, families: MetricFamilies): void {
+export function quotaMetrics(broker: QuotaContext, families: MetricFamilies): void {
   const accounts = knownAccounts(broker)
   const each = (value: (usage: AccountUsage) => number): Values =>
     accounts.map(usage => [{ account: usage.name }, value(usage)])

@@ -4,6 +4,7 @@
  * owner is charged for what brokers store on its behalf, such as retries, and for the shared limits
  * that they use.
  */
+
 import { BoundedMap, type Clock } from '../../../platform/index.ts'
 import { DLQ_PREFIX, isGroupTopic, RETRY_PREFIX } from '../../../protocol/index.ts'
 import {
@@ -15,14 +16,13 @@ import {
   ValueMap
 } from '../../../store/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import type { OwnedKind } from '../../core/metering.ts'
 
 /** How long a name is reserved for an account while it does not exist, ms. */
 const RESERVED_MS = 5_000
 /** Maximum number of missing names whose use by a super user is remembered. */
 const REQUESTED_MAX = 1_000
 const NO_NAMES: ReadonlySet<string> = new Set()
-
-export type OwnedKind = 'topics' | 'groups'
 
 /** The owners of all topics, or of all groups, during one leader term. */
 export class Owners {

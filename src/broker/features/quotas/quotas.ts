@@ -6,6 +6,7 @@ import {
   Mutex,
   type Timer
 } from '../../../platform/index.ts'
+import type { RemotingCommand } from '../../../protocol/index.ts'
 import {
   DLQ_PREFIX,
   GATEWAY_GROUP,
@@ -20,12 +21,14 @@ import {
 } from '../../../protocol/index.ts'
 import type { Connection, RemotingServer } from '../../../remoting/index.ts'
 import { CLUSTER, QuotaUsage, type QuotaUsageView } from '../../../store/index.ts'
+import type { CoreContext } from '../../core/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit, FairLimits } from '../../core/limits/index.ts'
+import type { OwnedKind, QuotaRejection } from '../../core/metering.ts'
+import { type Metering, quotaResponse, REJECTION_DELAY_MS } from '../../core/metering.ts'
 import { type ClusterMetadata, type MetadataKind, valueKind } from '../clusterMetadata/index.ts'
-import { AccountUsage, type QuotaRejection, type UsageHost } from './accountUsage.ts'
-import { DEBTS, limitsOf, QUOTAS, QUOTAS_CHANGED } from './definitions.ts'
-import type { OwnedKind } from './owners.ts'
+import { AccountUsage, type UsageHost } from './accountUsage.ts'
+import { DEBTS, DEFAULT_QUOTAS, limitsOf, QUOTAS, QUOTAS_CHANGED } from './definitions.ts'
 import { AccountStorage, MS_PER_HOUR, type StorageHost } from './storage.ts'
 
 interface Needs extends StorageHost {
@@ -36,6 +39,11 @@ interface Needs extends StorageHost {
   readonly gate: AccessGate
   readonly server: RemotingServer
   readonly groups: { evictUnused(): void; isAutoCreated(group: string): boolean }
+}
+
+export type QuotaContext = Omit<CoreContext, 'gate' | 'quotas'> & {
+  gate: AccessGate
+  quotas: Quotas
 }
 
 const KIND = 'quota'
@@ -49,7 +57,7 @@ const NO_USAGE = new QuotaUsage()
  * Enforces the quotas of accounts (docs/operating/quotas.md). Without access control, requests have
  * no account, and it does nothing.
  */
-export class Quotas {
+export class Quotas implements Metering {
   /** Open connections by account. */
   readonly connections = new QuotaUsage()
   readonly #broker: Needs
@@ -149,6 +157,10 @@ export class Quotas {
     )
   }
 
+  async accountDeleted(account: string): Promise<void> {
+    if (account !== DEFAULT_QUOTAS) await this.change(account, () => ({}))
+  }
+
   get metadata(): MetadataKind[] {
     const kind = valueKind(KIND, this.#broker.store, QUOTAS)
     const write: MetadataKind['write'] = (account, value, commit) =>
@@ -158,6 +170,16 @@ export class Quotas {
         return commit([{ ...QUOTAS.put(account, null), value }, changed])
       })
     return [{ ...kind, write }]
+  }
+
+  /** Counts the connection for its account, or closes it if the account has too many. */
+  connectionRejection(request: RemotingCommand, connection: Connection): RemotingCommand | null {
+    const { gate, platform } = this.#broker
+    if (connection.account || !gate.identifies(request, connection)) return null
+    const rejection = this.connect(connection, gate.signerOf(request))
+    if (rejection === null) return null
+    platform.clock.after(REJECTION_DELAY_MS, () => connection.close(rejection.remark))
+    return quotaResponse(rejection)
   }
 
   /**

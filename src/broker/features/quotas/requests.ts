@@ -12,11 +12,12 @@ import {
   responseTo
 } from '../../../protocol/index.ts'
 import { invalidParameter, success } from '../../admin/requests/rejections.ts'
-import type { CoreContext } from '../../core/context.ts'
 import type { Handlers } from '../../core/handler.ts'
-import { type AccountUsage, DEFAULT_QUOTAS, QUOTAS } from './index.ts'
+import type { AccountUsage } from './accountUsage.ts'
+import { DEFAULT_QUOTAS, QUOTAS } from './definitions.ts'
+import type { QuotaContext } from './quotas.ts'
 
-export const quotaAdminHandlers: Handlers = {
+export const quotaAdminHandlers: Handlers<QuotaContext> = {
   async PUT_QUOTAS(request, _caller, { quotas, gate, logger }) {
     const { account, set, unset } = request.decodeBody()
     const unknown = unset.find(kind => !QUOTA_KINDS.includes(kind as QuotaKind))
@@ -62,7 +63,7 @@ export const quotaAdminHandlers: Handlers = {
 }
 
 /** Returns the accounts that have quotas or usage, sorted by name. */
-export function knownAccounts({ quotas, store }: CoreContext): AccountUsage[] {
+export function knownAccounts({ quotas, store }: QuotaContext): AccountUsage[] {
   const names = new Set([
     ...QUOTAS.keys(store.tables),
     ...Array.from(quotas.accounts, ({ name }) => name),
@@ -74,7 +75,7 @@ export function knownAccounts({ quotas, store }: CoreContext): AccountUsage[] {
 }
 
 /** Returns the usage that this member knows. Only the leader knows what is stored and owned. */
-export function usedBy(usage: AccountUsage, { quotas }: CoreContext): QuotaValues {
+export function usedBy(usage: AccountUsage, { quotas }: QuotaContext): QuotaValues {
   const { storage, connections } = quotas
   const { name } = usage
   storage?.groups.dropDeleted()

@@ -1,5 +1,5 @@
-import type { Sender } from '../../../access/index.ts'
 import { bufferLimit, type MemoryBudget, pause } from '../../../platform/index.ts'
+import type { Sender } from '../../../protocol/index.ts'
 import {
   decodeProperties,
   type FieldTexts,

@@ -23,9 +23,9 @@ import type { ConsumeContext } from '../../consume/context.ts'
 import { EarlierDeadLetters } from '../../core/earlierDeadLetters.ts'
 import type { Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import { quotaResponse } from '../../core/metering.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
-import { quotaResponse } from '../quotas/index.ts'
 
 /** Space for what is added to the properties later: LMQ name, offset and receipt handle. */
 const ADDED_BYTES = 1_024

@@ -1,5 +1,6 @@
-import { redeliveryNeeds, type Sender, topicNeed } from '../../../access/index.ts'
+import { redeliveryNeeds, topicNeed } from '../../../access/index.ts'
 import { type MemoryReservation, pause, reasonOf } from '../../../platform/index.ts'
+import type { Sender } from '../../../protocol/index.ts'
 import {
   failureIn,
   isGroupTopic,
@@ -25,12 +26,13 @@ import { type Caller, clientOf } from '../../core/caller.ts'
 import { awaitsDeletion, deletedTopicOf } from '../../core/deletedTopics.ts'
 import type { Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import type { AccountUsage } from '../../core/metering.ts'
+import { quotaResponse, untilReadable } from '../../core/metering.ts'
 import { withReservation } from '../../core/reserving.ts'
 import { abortFailure } from '../../metadata/groups/index.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import { messageRejection } from '../accounts/auth/index.ts'
 import { earlierFailures, type Failed, FailedMessages, retryDelayLevel } from '../failed/index.ts'
-import { type AccountUsage, quotaResponse, untilReadable } from '../quotas/index.ts'
 import { loadFailedMessage } from './failedMessage.ts'
 import { RepeatedRequests } from './repeatedRequests.ts'
 

@@ -1,4 +1,5 @@
-import { mayUseMessage, mayUseOwned, ownsMessage, type Sender } from '../../../access/index.ts'
+import { mayUseMessage, mayUseOwned, ownsMessage } from '../../../access/index.ts'
+import type { Sender } from '../../../protocol/index.ts'
 import {
   type GroupState,
   MessageProperty,

@@ -1,5 +1,6 @@
-import { type Sender, topicNeed } from '../../../access/index.ts'
+import { topicNeed } from '../../../access/index.ts'
 import type { MemoryReservation } from '../../../platform/index.ts'
+import type { Sender } from '../../../protocol/index.ts'
 import {
   getQueueOffset,
   MessageProperty,

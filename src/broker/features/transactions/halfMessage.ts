@@ -1,4 +1,5 @@
-import { type AccessGate, mayUseOwned, type Sender } from '../../../access/index.ts'
+import { mayUseOwned } from '../../../access/index.ts'
+import type { Sender } from '../../../protocol/index.ts'
 import {
   BORN_HOST_AT,
   bornHostBytes,
@@ -22,6 +23,7 @@ import {
   writeStoredMessage
 } from '../../../protocol/index.ts'
 import type { MessageInput } from '../../../store/index.ts'
+import type { Gate } from '../../core/access.ts'
 import type { ProduceContext } from '../../produce/context.ts'
 import { copyForTopic } from '../pending/delivery.ts'
 
@@ -64,7 +66,7 @@ export function readHalf(bytes: Buffer): HalfMessage | null {
  * control is open to all producers, because it would never be resolved otherwise.
  */
 export function mayResolve(
-  gate: AccessGate,
+  gate: Gate,
   sender: Sender,
   account: string,
   { realTopic, sentBy, sentFor }: Pick<HalfMessage, 'realTopic' | 'sentBy' | 'sentFor'>

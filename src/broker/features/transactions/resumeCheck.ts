@@ -2,9 +2,9 @@ import { parseOffsetMessageId, ResponseCode, response } from '../../../protocol/
 import { clientOf } from '../../core/caller.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
 import type { Handlers } from '../../core/handler.ts'
+import { quotaResponse } from '../../core/metering.ts'
 import type { ProduceContext } from '../../produce/context.ts'
 import { resolveRejection } from '../accounts/auth/index.ts'
-import { quotaResponse } from '../quotas/index.ts'
 import { resumedMessage } from './halfMessage.ts'
 
 const FAILED = 'Put message back to RMQ_SYS_TRANS_HALF_TOPIC FAILED.'

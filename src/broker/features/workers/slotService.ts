@@ -12,8 +12,8 @@ import type { ConsumeContext } from '../../consume/context.ts'
 import type { Caller, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
+import { quotaResponse } from '../../core/metering.ts'
 import { shortName } from '../../core/shortName.ts'
-import { quotaResponse } from '../quotas/index.ts'
 import { tenantOf } from './team.ts'
 
 type Needs = Pick<

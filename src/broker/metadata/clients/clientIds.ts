@@ -1,4 +1,4 @@
-import type { Sender } from '../../../access/index.ts'
+import type { Sender } from '../../../protocol/index.ts'
 import {
   type RemotingCommand,
   RequestCode,

@@ -21,7 +21,7 @@ import type { CoreContext } from '../../core/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { type FairLimit, hostOf, OWNER_FACTOR, STATE_FULL } from '../../core/limits/index.ts'
 import { SendHolds } from '../../features/forwarding/sendHolds.ts'
-import type { AccountStorage } from '../../features/quotas/index.ts'
+import type { Ownership } from '../../core/metering.ts'
 import { isStatic, ownerOfWaiting, ownersOf } from '../../features/staticTopics/mapping.ts'
 import { TopicCreators } from './topicCreators.ts'
 
@@ -35,7 +35,7 @@ const CLUSTER_QUEUES = 16
  */
 export const TOPIC_QUEUES_MAX = 4_096
 
-type TopicOwners = Pick<AccountStorage, 'ownerOfTopic' | 'groupTopicsWith'>
+type TopicOwners = Pick<Ownership, 'ownerOfTopic' | 'groupTopicsWith'>
 
 /**
  * A limit of this broker forbids another topic or group. The response is SYSTEM_ERROR with this

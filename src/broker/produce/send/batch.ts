@@ -1,4 +1,4 @@
-import type { Sender } from '../../../access/index.ts'
+import type { Sender } from '../../../protocol/index.ts'
 import {
   BatchReader,
   decodeProperties,
@@ -19,8 +19,8 @@ import type {
   MessageInput,
   TopicSettings
 } from '../../../store/index.ts'
+import type { AccountUsage } from '../../core/metering.ts'
 import { storedBytes } from '../../core/stats/index.ts'
-import type { AccountUsage } from '../../features/quotas/index.ts'
 import type { RepeatedSends } from '../../features/sendIds/repeatedSends.ts'
 import type { SentTo } from '../../features/staticTopics/index.ts'
 import type { ProduceContext } from '../context.ts'

@@ -1,4 +1,4 @@
-import type { Sender } from '../../../access/index.ts'
+import type { Sender } from '../../../protocol/index.ts'
 import {
   isCompacted,
   isForbiddenForSending,
@@ -17,9 +17,9 @@ import {
 } from '../../../protocol/index.ts'
 import type { MessageInput, TopicSettings } from '../../../store/index.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
+import type { AccountUsage } from '../../core/metering.ts'
 import { destinationRejection } from '../../features/accounts/steering.ts'
 import { CompactionValidator } from '../../features/compaction/compaction.ts'
-import type { AccountUsage } from '../../features/quotas/index.ts'
 import { scheduleTimerMessage } from '../../features/timers/timedSend.ts'
 import { appendHalfPairs, groupOfHalf } from '../../features/transactions/half.ts'
 import { LimitReachedError, PlacementError, queueCount } from '../../metadata/topics/index.ts'

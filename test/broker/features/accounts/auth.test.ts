@@ -1,11 +1,12 @@
 // tier: fast
 import t from 'tap'
 import { brokerRules } from '../../../../src/access/index.ts'
-import { isInRange, parseRange, type Resource } from '../../../../src/access/model.ts'
+import { isInRange, parseRange } from '../../../../src/access/model.ts'
 import { needsOf } from '../../../../src/access/needs.ts'
 import { compilePolicies, decide } from '../../../../src/access/policies.ts'
 import { Admin, type AuthAcl, type AuthPolicyEntry } from '../../../../src/client/index.ts'
 import { batchAckBody } from '../../../../src/client/read/acks.ts'
+import type { Resource } from '../../../../src/protocol/index.ts'
 import {
   encodeHost,
   type RemotingCommand,

@@ -1,7 +1,8 @@
 // tier: fast
 import t from 'tap'
-import { type Origin, PasswordGuesses } from '../../../../src/access/index.ts'
+import { PasswordGuesses } from '../../../../src/access/index.ts'
 import { memberKeyOf } from '../../../../src/broker/index.ts'
+import type { Origin } from '../../../../src/protocol/index.ts'
 import {
   AclInfo,
   type RemotingCommand,

@@ -2,7 +2,7 @@
 import t from 'tap'
 import { userCommands } from '../../../../src/broker/features/accounts/auth/index.ts'
 import { syncMetadata } from '../../../../src/broker/features/clusterMetadata/exchange/index.ts'
-import { QUOTAS } from '../../../../src/broker/features/quotas/index.ts'
+import { QUOTAS } from '../../../../src/broker/features/quotas/definitions.ts'
 import { type Broker, handleProbe, recordRestore } from '../../../../src/broker/index.ts'
 import {
   loadYaml,

@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import { AUDIT_STREAMS, type AuditStream } from '../../../../access/index.ts'
 import { type DiskFile, PeriodicTask, reasonOf } from '../../../../platform/index.ts'
-import type { CoreContext } from '../../../core/context.ts'
+import type { SecurityContext } from '../context.ts'
 import { eventAt, headOf, RING_EVENTS } from './auditLog.ts'
 
 const PERIOD_MS = 200
@@ -20,14 +20,14 @@ type Positions = Partial<Record<AuditStream, number>>
  * the events, so a crash may repeat some.
  */
 export class AuditCopier {
-  readonly #broker: CoreContext
+  readonly #broker: SecurityContext
   readonly #path: string
   readonly #task: PeriodicTask
   #positions: Positions | null = null
   #file: DiskFile | null = null
   #saved = ''
 
-  constructor(broker: CoreContext) {
+  constructor(broker: SecurityContext) {
     this.#broker = broker
     this.#path = join(broker.config.settings.rootDirectory, 'auditPosition.json')
     this.#task = new PeriodicTask(broker.platform.clock, () => this.#copy())

@@ -8,8 +8,8 @@ import {
   requestOf
 } from '../../../../protocol/index.ts'
 import { mandatory, type Payer } from '../../../../store/index.ts'
-import type { CoreContext } from '../../../core/context.ts'
 import type { LeaderTerm } from '../../../core/leaderTerm.ts'
+import type { SecurityContext } from '../context.ts'
 import { appendCommandsOf, headOf, OPEN_EVENTS, replicated } from './auditLog.ts'
 
 /** Maximum number of a stream's events that wait for a leader. */
@@ -21,7 +21,7 @@ const REPORT_TIMEOUT_MS = 3_000
 const LATE_OUTCOME_MS = 5_000
 
 type Context = Pick<
-  CoreContext,
+  SecurityContext,
   'platform' | 'logger' | 'store' | 'members' | 'gate' | 'term' | 'quotas'
 >
 

@@ -14,10 +14,10 @@ import {
   responseTo
 } from '../../../../protocol/index.ts'
 import type { Store } from '../../../../store/index.ts'
-import type { CoreContext } from '../../../core/context.ts'
 import type { Feature } from '../../../core/feature.ts'
 import type { Handlers } from '../../../core/handler.ts'
-import type { OwnedKind } from '../../quotas/index.ts'
+import type { OwnedKind } from '../../../core/metering.ts'
+import type { SecurityContext } from '../context.ts'
 import { AuditCopier } from './auditCopier.ts'
 import { eventAt, headOf, RING_EVENTS } from './auditLog.ts'
 import { AuditReplication } from './auditReplication.ts'
@@ -28,10 +28,10 @@ const LIMIT_MAX = 1_000
 /** The audit trail of a member, which shares its changes with the group. */
 export class BrokerAudit extends AuditTrail {
   /** Serves the trail, and keeps this member's files complete if it has any. */
-  readonly feature: Feature
-  readonly #broker: CoreContext
+  readonly feature: Feature<SecurityContext>
+  readonly #broker: SecurityContext
 
-  constructor(broker: CoreContext, files: AuditFiles | undefined) {
+  constructor(broker: SecurityContext, files: AuditFiles | undefined) {
     const { platform, logger, config } = broker
     const { clusterName: cluster, brokerName, selfId } = config.settings
     const copies = new AuditReplication(broker)
@@ -60,7 +60,7 @@ export class BrokerAudit extends AuditTrail {
   }
 }
 
-const getAuditTrail: Handlers = {
+const getAuditTrail: Handlers<SecurityContext> = {
   GET_AUDIT_TRAIL({ header }, _caller, { audit, store }) {
     const filter = (header.filter ?? '').toLowerCase()
     const limit = Math.min(LIMIT_MAX, Math.max(1, header.limit ?? LIMIT_MAX))

@@ -1,9 +1,5 @@
-import {
-  type AccessGate,
-  type AccessRequirement,
-  type Sender,
-  topicNeed
-} from '../../../../access/index.ts'
+import { topicNeed } from '../../../../access/index.ts'
+import type { AccessRequirement, Sender } from '../../../../protocol/index.ts'
 import {
   decodeStoredMessage,
   isHoldingTopic,
@@ -14,6 +10,7 @@ import {
   UPDATE
 } from '../../../../protocol/index.ts'
 import type { Store } from '../../../../store/index.ts'
+import type { Gate } from '../../../core/access.ts'
 
 /**
  * Resolves to the rejection if the sender may not access a message that it identified by position,
@@ -22,7 +19,7 @@ import type { Store } from '../../../../store/index.ts'
 export async function messageRejection(
   bytes: Buffer,
   sender: Sender,
-  { gate, store }: { readonly gate: AccessGate; readonly store: Store },
+  { gate, store }: { readonly gate: Gate; readonly store: Store },
   needsOf: (topic: string) => readonly AccessRequirement[]
 ): Promise<RemotingCommand | null> {
   if (!gate.isOn) return null

@@ -1,5 +1,6 @@
-import type { Accounts, Decision, Origin } from '../../../../access/index.ts'
+import type { Accounts, Decision } from '../../../../access/index.ts'
 import type { Clock, Logger, Timer } from '../../../../platform/index.ts'
+import type { Origin } from '../../../../protocol/index.ts'
 import type { Connection, RemotingServer } from '../../../../remoting/index.ts'
 
 /** Changes of users and policies within this time share one check of the connections, in ms. */

@@ -1,14 +1,20 @@
-import {
-  AccessField,
-  Enforcement,
-  IS_ACCOUNT,
-  type RemotingCommand,
-  userNamedIn
-} from '../protocol/index.ts'
-import { ANY_HOST, type Host } from './account.ts'
+import { Enforcement } from '../bodies/extensions/access.ts'
+import type { RemotingCommand } from '../frames/command.ts'
+import { IS_ACCOUNT, userNamedIn } from '../onBehalfOf.ts'
+import { AccessField } from '../signature.ts'
+
+/** Address of a client. */
+export interface ClientHost {
+  readonly remoteHost: string
+  /** Address and port, 8 or 20 bytes. */
+  readonly remoteHostBytes: Buffer
+}
+
+/** Stands for a client whose address is unknown. It gets what is allowed from some address. */
+export const ANY_HOST: ClientHost = { remoteHost: 'any address', remoteHostBytes: Buffer.alloc(0) }
 
 /** The address of a client, as its connection reports it. */
-export interface Origin extends Host {
+export interface Origin extends ClientHost {
   readonly remoteAddress: string
   /** The host whose wrong passwords are counted, if not `remoteHost`; null if they are not. */
   readonly guessesFrom?: string | null
@@ -33,37 +39,25 @@ export interface NamedClient {
   readonly name: string
   /** False if it may be unknown to brokers, as the console's own users are. */
   readonly isAccount: boolean
-  readonly host: Host
+  readonly host: ClientHost
 }
 
 export function senderOf(request: RemotingCommand, origin: Origin): Sender {
   const name = userNamedIn(request)
   return {
-    client: name === '' ? undefined : { name, isAccount: has(request, IS_ACCOUNT), host: ANY_HOST },
-    user: nameIn(request),
+    client:
+      name === '' ? undefined : { name, isAccount: hasField(request, IS_ACCOUNT), host: ANY_HOST },
+    user: accessKeyOf(request),
     origin,
     code: request.code,
-    isRequired: has(request, Enforcement.AUTHORIZATION)
+    isRequired: hasField(request, Enforcement.AUTHORIZATION)
   }
 }
 
-/** A request that the gate has rejected. */
-export interface Denial {
-  /** Has only its code and its account if a handler checked the permission. */
-  readonly request: RemotingCommand
-  readonly origin: Origin
-  /** The topic or group for which a permission is missing, such as `Topic:Orders`. */
-  readonly resource: string | null
-  /** May be more detailed than the response. */
-  readonly reason: string
-  readonly isAuthenticated: boolean
-  readonly response: RemotingCommand
-}
-
-export function has({ extFields }: RemotingCommand, field: string): boolean {
+export function hasField({ extFields }: RemotingCommand, field: string): boolean {
   return extFields?.[field] !== undefined
 }
 
-export function nameIn({ extFields }: RemotingCommand): string {
+export function accessKeyOf({ extFields }: RemotingCommand): string {
   return extFields?.[AccessField.ACCESS_KEY] ?? ''
 }
