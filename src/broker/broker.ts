@@ -7,6 +7,7 @@ import { Member } from './cluster/member.ts'
 import { Placements, Registration } from './cluster/registration/index.ts'
 import type { LiveConfig } from './config/index.ts'
 import { PullHolds } from './consume/pull/index.ts'
+import { ConsumeHooks } from './core/consumeHooks.ts'
 import { LargeResponses } from './core/largeResponses.ts'
 import type { LeaderTerm } from './core/leaderTerm.ts'
 import { FairLimits, StateMemory } from './core/limits/index.ts'
@@ -60,6 +61,7 @@ export class Broker implements AdminContext {
   readonly offsets: OffsetService
   readonly resets: PendingResets
   readonly holds: PullHolds
+  readonly consumeHooks = new ConsumeHooks()
   readonly filters: FilterCache
   readonly stats: BrokerStats
   readonly rates: RuntimeRates
@@ -164,6 +166,7 @@ export class Broker implements AdminContext {
     if (parts.openMigration !== undefined) this.member.migrateWith(parts.openMigration)
     this.#features = createFeatures(this, this.member, clients.feature, parts.fail)
     const { all, handlers, fastPaths } = this.#features
+    this.consumeHooks.install(all)
     this.member.install(all, handlers, fastPaths)
   }
 

@@ -11,8 +11,7 @@ import type { FastPaths, Member } from './cluster/member.ts'
 import { clusterGroups } from './cluster/registration/clusterGroups.ts'
 import { routeUpdates } from './cluster/registration/routeUpdates.ts'
 import { stateComparison } from './cluster/stateComparison.ts'
-import type { LightUse } from './consume/context.ts'
-import { PullMode, PullPath, pulling } from './consume/pull/index.ts'
+import { PullPath, pulling } from './consume/pull/index.ts'
 import { EarlierDeadLetters } from './core/earlierDeadLetters.ts'
 import { MetricFamilies } from './core/families.ts'
 import type { Feature } from './core/feature.ts'
@@ -21,6 +20,7 @@ import type { BrokerAudit } from './features/accounts/audit/index.ts'
 import { KeyActivation, secretRenewals, secretsStatus } from './features/accounts/rotation/index.ts'
 import { assignmentHandlers, requestModeKind } from './features/assignment/index.ts'
 import { CancelService } from './features/cancel/index.ts'
+import { SkippedMessages } from './features/changedFilters/skippedMessages.ts'
 import {
   clusterSettings,
   MetadataExchange,
@@ -32,7 +32,9 @@ import { RecurringJobs } from './features/cron/index.ts'
 import { deduplicationStep } from './features/deduplication/holdLog.ts'
 import { JobSends } from './features/deduplication/sendJob.ts'
 import { delayedMessages } from './features/delays/index.ts'
+import type { LightUse } from './features/delivery/context.ts'
 import { DeliveryModes, PopService } from './features/delivery/index.ts'
+import { PullMode } from './features/delivery/pullMode.ts'
 import {
   addedTopics,
   adoption,
@@ -44,6 +46,7 @@ import {
   TopicsStep
 } from './features/drain/index.ts'
 import { FailedMessages } from './features/failed/index.ts'
+import { FollowerReads } from './features/followerReads/followerReads.ts'
 import { gatewayHandlers } from './features/gateways/index.ts'
 import { KeyedMode } from './features/keyed/index.ts'
 import { LiteService } from './features/lite/index.ts'
@@ -52,7 +55,8 @@ import { type Quotas, quotas } from './features/quotas/index.ts'
 import { requestReplyHandlers } from './features/reply/index.ts'
 import { consumerSendBack, RepeatedRequests, resendMessage } from './features/retry/index.ts'
 import type { Sites } from './features/sites/index.ts'
-import { withStaticTopics } from './features/staticTopics/index.ts'
+import { sqlFilters } from './features/sqlFilter/index.ts'
+import { staticTopics } from './features/staticTopics/feature.ts'
 import { TimerService, timedMessages } from './features/timers/index.ts'
 import { transactions } from './features/transactions/index.ts'
 import { PermitService, ReportService, SlotService } from './features/workers/index.ts'
@@ -123,7 +127,7 @@ export function createFeatures(
     // metadata
     { ...clientTracking, ...requests(clientHandlers) },
     {
-      ...requests(withStaticTopics(offsetHandlers)),
+      ...requests(offsetHandlers),
       lead: () => offsets.order.onBecameLeader()
     },
     requests(lockHandlers),
@@ -161,6 +165,10 @@ export function createFeatures(
     cancellations,
     // consume
     pulling(broker, pulls),
+    new FollowerReads(broker),
+    new SkippedMessages(broker),
+    sqlFilters(broker.filters),
+    staticTopics(broker),
     pops,
     concurrent,
     keyed,

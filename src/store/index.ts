@@ -78,9 +78,9 @@ export { EVERY_MESSAGE_KEY } from './keys/origin.ts'
 export { LockTable } from './locks/locks.ts'
 export { bytesOfLock } from './locks/table.ts'
 export type { MessageInput } from './messageInput.ts'
-export { bytesOfGroup } from './metadata/groups.ts'
+export { bytesOfGroup, liteParentOf } from './metadata/groups.ts'
 export { bytesOfOffsets, offsetsKey } from './metadata/offsets.ts'
-export { bytesOfTopic } from './metadata/topics.ts'
+export { bytesOfTopic, isStatic, type StaticTopic } from './metadata/topics.ts'
 export { type CheckPart, checkStore, type StoreReport } from './offline/checkStore.ts'
 export { rebuildStore } from './offline/rebuildStore.ts'
 export {
@@ -117,6 +117,7 @@ export { COPY_BYTES, lastCopy, relocatedCopy } from './state/relocated.ts'
 export type {
   CommandResult,
   ConsumerOffset,
+  GroupQueue,
   GroupSettings,
   QueueRef,
   TopicSettings

@@ -5,6 +5,7 @@ import type { LiveConfig } from '../config/index.ts'
 import type { AccountsLease } from '../features/accounts/accountsLease.ts'
 import type { ClusterMetadata } from '../features/clusterMetadata/index.ts'
 import type { Audit, Gate } from './access.ts'
+import type { ConsumeHooks } from './consumeHooks.ts'
 import type { LeaderTerm } from './leaderTerm.ts'
 import type { FairLimits } from './limits/index.ts'
 import type { MemberLinks } from './members/memberLinks.ts'
@@ -34,6 +35,8 @@ export interface CoreContext {
   readonly limits: FairLimits
   /** Quotas of accounts. */
   readonly quotas: Metering
+  /** What features add to pulls and consumer offsets. */
+  readonly consumeHooks: ConsumeHooks
   readonly stats: BrokerStats
   /** Messages stored and pulled per second, and the utilization of the event loop. */
   readonly rates: RuntimeRates

@@ -2,6 +2,7 @@ import type { RaftStatus } from '../../raft/index.ts'
 import type { Connection } from '../../remoting/index.ts'
 import type { MetadataKind } from '../features/clusterMetadata/index.ts'
 import type { DrainStep } from '../features/drain/step.ts'
+import type { ConsumeFeature } from './consumeHooks.ts'
 import type { CoreContext } from './context.ts'
 import type { MetricFamilies } from './families.ts'
 import type { Handler, Handlers } from './handler.ts'
@@ -12,7 +13,7 @@ import type { PinnedMessages } from './pinned.ts'
  * The hooks that a feature provides to the broker; all are optional. `Context` is the context of
  * the feature's layer, which its handlers receive. features.ts lists all features.
  */
-export interface Feature<Context = CoreContext> {
+export interface Feature<Context = CoreContext> extends ConsumeFeature {
   /** Returns the handlers of its request codes. Called once, before the start. */
   handlers?(): Handlers<Context>
   /** Wraps the handler of each request, of any feature. A later feature's wrapper runs first. */

@@ -1,14 +1,13 @@
 import type { CoreContext } from '../core/context.ts'
 import type { OtherGroups } from '../features/forwarding/otherGroups.ts'
 import type { ActingLocks } from '../features/slaves/actingLocks.ts'
-import type { FilterCache } from '../features/sqlFilter/index.ts'
-// Imported from their files: the index.ts of these folders exports handlers, which need this type.
 import type { ConsumerTable } from './clients/consumers.ts'
 import type { ProducerTable } from './clients/producers.ts'
 import type { ForbiddenReads, GroupService } from './groups/index.ts'
 import type { OffsetService } from './offsets/offsetService.ts'
 import type { PendingResets } from './offsets/pendingResets.ts'
 import type { TopicService } from './topics/index.ts'
+// Imported from their files: the index.ts of these folders exports handlers, which need this type.
 
 /** Topics, groups, clients and consumer offsets. */
 export interface MetadataContext extends CoreContext {
@@ -21,8 +20,6 @@ export interface MetadataContext extends CoreContext {
   readonly offsets: OffsetService
   /** Offset resets of which consumers have not been notified. */
   readonly resets: PendingResets
-  /** Compiled SQL92 expressions. */
-  readonly filters: FilterCache
   /** Connections to the other broker groups of the cluster. */
   readonly otherGroups: OtherGroups
   /** Locks that this slave grants while it acts as master; null if it does not. */

@@ -73,3 +73,9 @@ export const groupTable = {
   unsaved: ({ groupRecords }) => groupRecords.changes,
   save: ({ groupRecords }, into) => groupRecords.save(into)
 } satisfies Table<Needs>
+
+/** Returns the parent of the lite topics that a group reads; null for an ordinary group. */
+export function liteParentOf(group: GroupSettings | undefined): string | null {
+  const attributes = group?.['attributes'] as Readonly<Record<string, string>> | undefined
+  return attributes?.['lite.bind.topic'] || null
+}

@@ -1,6 +1,6 @@
 /** Settings of topics. Record: T topic → JSON. */
 
-import { isGroupTopic } from '../../protocol/index.ts'
+import { isGroupTopic, type QueueMapping } from '../../protocol/index.ts'
 import type { QuotaUsageView } from '../state/quotaUsage.ts'
 import { jsonRecords, RecordMap } from '../state/recordMap.ts'
 import { command, type Dispatcher, type EntryInfo, type Table } from '../state/table.ts'
@@ -123,3 +123,12 @@ export const topicTable = {
       groupTopics >= 0 && groupTopics <= topicRecords.entries.size
   }
 } satisfies Table<Needs>
+
+/** A topic with logical queues. */
+export interface StaticTopic extends TopicSettings {
+  readonly mapping: QueueMapping
+}
+
+export function isStatic(topic: TopicSettings): topic is StaticTopic {
+  return topic.mapping !== undefined
+}

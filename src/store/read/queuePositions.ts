@@ -65,6 +65,13 @@ export abstract class QueuePositions {
     return this.#tables.gaps.of(topic, queueId).advance(offset, messages)
   }
 
+  /** Returns whether no fork concerns this offset, as in almost every log. */
+  isOrdinary(offset: number): boolean {
+    const { epochs, gaps } = this.#tables
+    if (epochs.current !== null || epochs.due !== null || !gaps.isEmpty) return false
+    return !isEpochOffset(offset, false)
+  }
+
   /**
    * Returns where a reader at this offset continues (R-F3): at the offset itself, unless this log
    * has never assigned it and never will.

@@ -171,7 +171,7 @@ async function overfull(t: Test, { areEvictable = false } = {}) {
 
 t.test('any number of rejected commits is recorded, also after a failed write', async t => {
   const { broker, client, isMarked } = await overfull(t)
-  const { term, groups, store } = broker
+  const { term, groups } = broker
   const queue = { topic: 'T', queueId: 0 }
   const query = RequestCode.QUERY_CONSUMER_OFFSET
   await client.must(query, { ...queue, consumerGroup: 'Queried' })
@@ -186,7 +186,7 @@ t.test('any number of rejected commits is recorded, also after a failed write', 
   t.notOk(isMarked('Queried'), 'a query writes no mark')
   client.language = LanguageCode.CPP
   const request = client.command(query, { ...queue, consumerGroup: 'New0' })
-  t.equal(offsetWithoutLeader(request, store)?.code, 0, 'a mark counts without a leader too')
+  t.equal(offsetWithoutLeader(request, broker)?.code, 0, 'a mark counts without a leader too')
 })
 
 t.test('a consumer that waits for memory skips no message', async t => {

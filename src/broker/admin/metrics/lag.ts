@@ -1,8 +1,8 @@
 import { DLQ_PREFIX, popRetryTopics, RETRY_PREFIX, retryTopic } from '../../../protocol/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import type { Labels, MetricFamilies } from '../../core/families.ts'
 import { groupLabels } from '../../core/families.ts'
 import { Yielder } from '../../core/largeResponses.ts'
+import type { DeliveryContext } from '../../features/delivery/context.ts'
 import { type Lag, noLag } from '../../features/delivery/index.ts'
 import { preSubscriptions } from '../../metadata/groups/index.ts'
 
@@ -14,7 +14,7 @@ interface LabelledLag extends Lag {
  * Adds the lag of all groups, connected or not. Leader only: it knows what was committed, and a sum
  * over all members would count it several times.
  */
-export async function lagMetrics(broker: ConsumeContext, families: MetricFamilies): Promise<void> {
+export async function lagMetrics(broker: DeliveryContext, families: MetricFamilies): Promise<void> {
   const lags = broker.term.isActive ? await collect(broker) : []
   const nowMs = broker.store.storeClock.wallMs()
   const gauge = (name: string, help: string, value: (lag: Lag) => number): void =>
@@ -33,7 +33,7 @@ export async function lagMetrics(broker: ConsumeContext, families: MetricFamilie
   )
 }
 
-async function collect(broker: ConsumeContext): Promise<LabelledLag[]> {
+async function collect(broker: DeliveryContext): Promise<LabelledLag[]> {
   await broker.store.offsets.awaitApplied()
   const yielder = new Yielder(broker.platform.clock)
   const lags: LabelledLag[] = []
@@ -54,7 +54,7 @@ async function collect(broker: ConsumeContext): Promise<LabelledLag[]> {
 }
 
 /** Yields each topic with each group that can have a lag in it, without POP retry topics. */
-export function* subscriptionsWithLag(broker: ConsumeContext): Iterable<[string, string]> {
+export function* subscriptionsWithLag(broker: DeliveryContext): Iterable<[string, string]> {
   for (const key of consumed(broker)) {
     const [topic, group] = key.split('@') as [string, string]
     if (broker.topics.find(topic) === undefined) continue
@@ -66,7 +66,7 @@ export function* subscriptionsWithLag(broker: ConsumeContext): Iterable<[string,
  * Returns `topic@group` for the subscriptions of connected groups. For other groups it uses the
  * topics recorded in the log, which outlive the last consumer and the leader.
  */
-function consumed({ consumers, groups, modes, store }: ConsumeContext): Set<string> {
+function consumed({ consumers, groups, modes, store }: DeliveryContext): Set<string> {
   const keys = new Set<string>()
   for (const { name, subscriptions } of consumers.groups())
     for (const topic of subscriptions.keys()) keys.add(`${topic}@${name}`)

@@ -9,12 +9,11 @@ import {
   type RemotingCommand,
   responseTo
 } from '../../../protocol/index.ts'
-import type { TopicSettings } from '../../../store/index.ts'
+import { isStatic, type TopicSettings } from '../../../store/index.ts'
 import type { Handlers } from '../../core/handler.ts'
 import type { Yielder } from '../../core/largeResponses.ts'
 import { StatName } from '../../core/stats/index.ts'
-import { isStatic } from '../../features/staticTopics/index.ts'
-import { unfinishedOffset } from '../../metadata/groups/index.ts'
+import { unfinishedOffset } from '../../features/pop/leasedGroups.ts'
 import { shownOffset } from '../../metadata/offsets/index.ts'
 import type { AdminContext } from '../context.ts'
 import { subscriptionDataOf } from './clients.ts'

@@ -13,9 +13,9 @@ import {
   topicKindOf
 } from '../../../protocol/index.ts'
 import type { TopicSettings } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Caller, Handlers } from '../../core/handler.ts'
+import type { DeliveryContext } from '../../features/delivery/context.ts'
 import { parseAttributeChanges } from './attributes.ts'
 import { changeFailed, invalidParameter } from './rejections.ts'
 import { requireFeatures, topicRejection, topicSettingsOf } from './topicSettings.ts'
@@ -28,7 +28,7 @@ const KINDS = ['ordinary', 'priority', 'byKey', 'compacted'] as const
  * DECLARE_TOPIC: describes a topic. It creates a missing one under the conditions on which a send
  * would, and never changes an existing one.
  */
-export const declareTopic: Handlers<ConsumeContext> = {
+export const declareTopic: Handlers<DeliveryContext> = {
   async DECLARE_TOPIC(request, caller, broker) {
     const { topic: name } = request.header
     try {
@@ -53,7 +53,7 @@ async function create(
   topicName: string,
   request: RequestOf<'DECLARE_TOPIC'>,
   caller: Caller,
-  broker: ConsumeContext
+  broker: DeliveryContext
 ): Promise<TopicSettings | RemotingCommand> {
   const { term, topics, config, gate } = broker
   const kind = KINDS.find(each => each === (request.header.kind ?? null))

@@ -7,12 +7,11 @@ import {
   ordersKeylessByQueue,
   topicKindOf
 } from '../../../protocol/index.ts'
-import type { Store, TopicSettings } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
+import { isStatic, type Store, type TopicSettings } from '../../../store/index.ts'
 import { jobNames } from '../../features/cron/index.ts'
-import { isStatic } from '../../features/staticTopics/index.ts'
+import type { DeliveryContext } from '../../features/delivery/context.ts'
 
-type Needs = Pick<ConsumeContext, 'store' | 'modes'>
+type Needs = Pick<DeliveryContext, 'store' | 'modes'>
 
 /**
  * Returns why the topic's kind forbids these settings, or null. `present` is its current settings.

@@ -2,7 +2,6 @@ import { topicNeed } from '../../../access/index.ts'
 import {
   type QueueTable,
   type RemotingCommand,
-  ResetOffsetBody,
   ResponseCode,
   response,
   responseTo,
@@ -11,14 +10,12 @@ import {
   Version
 } from '../../../protocol/index.ts'
 import { type ConsumerOffset, mandatory, type TopicSettings } from '../../../store/index.ts'
-import { notifyMembers } from '../../consume/pull/index.ts'
 import { clientOf } from '../../core/caller.ts'
-import type { Caller, Handlers } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import { quotaResponse } from '../../core/metering.ts'
 import { endingBatches, type Reset } from '../../features/delivery/index.ts'
-import { isStatic, type StaticTopic } from '../../features/staticTopics/index.ts'
-import { logicalOffsetsByTime, storeLogicalOffsets } from '../../features/staticTopics/reset.ts'
-import { unfinishedOffset, withRecordedMove } from '../../metadata/groups/index.ts'
+import { unfinishedOffset } from '../../features/pop/leasedGroups.ts'
+import { withRecordedMove } from '../../features/pop/skippedOffsets.ts'
 import { storedOffset } from '../../metadata/offsets/index.ts'
 import { queueCount } from '../../metadata/topics/index.ts'
 import type { AdminContext } from '../context.ts'
@@ -27,7 +24,7 @@ import { success, systemError } from './rejections.ts'
 /** An offset takes about 15 bytes of a response, whereas a queue's statistics take 150 or more. */
 const OFFSETS_PER_QUEUE_OF_STATS = 10
 
-type Target = Pick<Reset, 'term' | 'topic' | 'group' | 'timestamp' | 'force'>
+export type Target = Pick<Reset, 'term' | 'topic' | 'group' | 'timestamp' | 'force'>
 
 export const offsetAdminHandlers: Handlers<AdminContext> = {
   /**
@@ -50,7 +47,8 @@ export const offsetAdminHandlers: Handlers<AdminContext> = {
       force: header.isForce ?? false
     }
     await store.offsets.awaitApplied()
-    if (isStatic(topic)) return await resetStatic(topic, reset, caller, broker)
+    const stages = broker.consumeHooks.stagesOf(topic)
+    if (stages?.reset !== undefined) return await stages.reset(reset, caller)
     const { group, timestamp } = reset
     const isAtBroker = broker.config.values.useServerSideResetOffset === 'true'
     if (isAtBroker && broker.groups.find(group) === undefined)
@@ -207,34 +205,6 @@ function offsetsOf(
   )
 }
 
-/**
- * Resets a group in the logical queues of a static topic, at its members or in the log. A group
- * that pops reads the physical queues, and is reset in those.
- */
-async function resetStatic(
-  topic: StaticTopic,
-  reset: Target,
-  caller: Caller,
-  broker: AdminContext
-): Promise<RemotingCommand> {
-  const { group, timestamp } = reset
-  if (broker.groups.find(group) === undefined)
-    return response(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group ${group} does not exist`)
-  const table = await logicalOffsetsByTime(topic, timestamp, caller, broker)
-  const members = [...(broker.consumers.find(group)?.members.values() ?? [])]
-  const popMode = broker.modes.all.find(mode => mode.serves(topic.topicName, group))
-  if (popMode !== undefined) {
-    const offsets = await byTime(reset, -1, Version.V5_0_0, broker)
-    if (!Array.isArray(offsets)) return offsets
-    const how = { isOfOneQueue: false, isAtBroker: false, toolSetsOffsets: false }
-    const rejection = await popMode.reset({ ...reset, ...how, offsets })
-    if (rejection !== null) return rejection
-  }
-  if (members.length > 0) notifyMembers({ ...reset, offsets: table }, members, broker)
-  else if (popMode === undefined) await storeLogicalOffsets(group, table, caller, broker)
-  return success(ResetOffsetBody.encode({ offsetTable: table }))
-}
-
 /** Returns offsets by time as 5.3 does at the broker, whatever the group's offsets are. */
 async function byTimeAtBroker(
   { topic: settings, timestamp }: Target,
@@ -290,7 +260,7 @@ function oneQueue(
 }
 
 /** Returns offsets by time. `only` is a queue id; -1 for all queues with messages. */
-async function byTime(
+export async function byTime(
   reset: Target,
   only: number,
   version: number,

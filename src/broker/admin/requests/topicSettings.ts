@@ -8,6 +8,7 @@ import {
   KEYLESS_ORDER,
   ORDER_BY,
   type QueueMapping,
+  queuesUsed,
   type RemotingCommand,
   type RequestOf,
   ResponseCode,
@@ -19,14 +20,13 @@ import {
   topicProblem,
   topicProblemText
 } from '../../../protocol/index.ts'
-import type { ConsumerOffset, TopicSettings } from '../../../store/index.ts'
+import { type ConsumerOffset, isStatic, type TopicSettings } from '../../../store/index.ts'
 import { ownRecord } from '../../cluster/registration/storedGroups.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import type { Caller } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { Placements } from '../../features/clusterMetadata/placements.ts'
-import { isStatic, queuesUsed } from '../../features/staticTopics/index.ts'
-import { recordRedelivery } from '../../metadata/groups/index.ts'
+import type { DeliveryContext } from '../../features/delivery/context.ts'
+import { recordRedelivery } from '../../features/pop/leasedGroups.ts'
 import {
   isLiteParent,
   LimitReachedError,
@@ -86,7 +86,7 @@ export function requestedTopic(
 export function topicRejection(
   request: RemotingCommand,
   requested: TopicConfig,
-  broker: ConsumeContext,
+  broker: DeliveryContext,
   mapping: QueueMapping | undefined = broker.topics.find(requested.topicName)?.mapping
 ): RemotingCommand | null {
   const name = requested.topicName
@@ -129,7 +129,7 @@ export function topicRejection(
  */
 export function topicSettingsOf(
   requested: TopicConfig,
-  broker: ConsumeContext,
+  broker: DeliveryContext,
   mapping: QueueMapping | undefined = broker.topics.find(requested.topicName)?.mapping
 ): TopicSettings {
   const { attributes: changes, ...others } = requested
@@ -151,7 +151,7 @@ export function topicSettingsOf(
 function drainMarksOf(
   { repeats, keepsTombstones, successor, perm, attributes }: TopicSettings,
   requested: TopicConfig,
-  broker: ConsumeContext
+  broker: DeliveryContext
 ): Partial<TopicSettings> {
   const kept = {
     ...(repeats === undefined ? {} : { repeats }),
@@ -173,7 +173,7 @@ export async function putTopic(
   term: LeaderTerm,
   requested: TopicSettings,
   caller: Caller,
-  broker: ConsumeContext
+  broker: DeliveryContext
 ): Promise<void> {
   const placements = term.get(Placements)
   const isNew = broker.topics.find(requested.topicName) === undefined
@@ -224,7 +224,7 @@ async function initNewQueueOffsets(
   term: LeaderTerm,
   present: TopicSettings,
   settings: TopicSettings,
-  { store }: ConsumeContext
+  { store }: DeliveryContext
 ): Promise<void> {
   const topic = settings.topicName
   const queues = queueCount(settings)
@@ -243,7 +243,7 @@ async function initNewQueueOffsets(
 /** Commits the first offset wherever a group has none. Rejects like `LeaderTerm.execute`. */
 export async function startAtFirstOffsets(
   term: LeaderTerm,
-  store: ConsumeContext['store'],
+  store: DeliveryContext['store'],
   settings: TopicSettings,
   groups: readonly string[],
   firstQueueId = 0

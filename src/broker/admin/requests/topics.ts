@@ -1,6 +1,7 @@
 import {
   compareText,
   isForbiddenForSending,
+  mappingDetailOf,
   popRetryTopics,
   RETRY_PREFIX,
   type RemotingCommand,
@@ -17,16 +18,15 @@ import {
   TopicStatsTable,
   topicProblemText
 } from '../../../protocol/index.ts'
-import { CLUSTER, mandatory } from '../../../store/index.ts'
+import { CLUSTER, isStatic, mandatory, type StaticTopic } from '../../../store/index.ts'
 import type { Caller, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { StatName } from '../../core/stats/index.ts'
 import { Placements } from '../../features/clusterMetadata/placements.ts'
 import { otherPlacements } from '../../features/clusterMetadata/storedPlacements.ts'
 import { gatewayValues } from '../../features/gateways/quotas.ts'
-import { isStatic, mappingDetailOf, type StaticTopic } from '../../features/staticTopics/index.ts'
-import { updateStaticTopic } from '../../features/staticTopics/update.ts'
-import { removeDeliveryRecords, removePreSubscriptions } from '../../metadata/groups/index.ts'
+import { removeDeliveryRecords } from '../../features/pop/skippedOffsets.ts'
+import { removePreSubscriptions } from '../../metadata/groups/index.ts'
 import { shownRange } from '../../metadata/offsets/index.ts'
 import { isLiteParent, ownerOfGroupName, queueCount } from '../../metadata/topics/index.ts'
 import type { AdminContext } from '../context.ts'
@@ -298,7 +298,5 @@ export const topicAdminHandlers: Handlers<AdminContext> = {
       ...broker.store.tables.groupsOf(topic)
     ])
     return responseTo(request, {}, { groupList: [...groups] })
-  },
-
-  ...updateStaticTopic
+  }
 }

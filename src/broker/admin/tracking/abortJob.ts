@@ -8,15 +8,16 @@ import {
   responseHeader,
   responseTo
 } from '../../../protocol/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { Caller, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
+import type { DeliveryContext } from '../../features/delivery/context.ts'
 import type { MessageState } from '../../features/delivery/index.ts'
+import { leasedGroups } from '../../features/pop/leasedGroups.ts'
+import { ABORTED, abortsOf } from '../../features/workers/abortedJobs.ts'
 import { isOwnClient } from '../../metadata/clients/clientInfo.ts'
 import type { ClientInfo } from '../../metadata/clients/index.ts'
-import { ABORTED, abortsOf, leasedGroups } from '../../metadata/groups/index.ts'
 import { type Copy, CopyReader } from './copies.ts'
 import { runs, sourcesOf } from './queuedJobs.ts'
 import { stateOf } from './states.ts'
@@ -46,11 +47,11 @@ interface Found {
  * outlives that member and this leader: a lease that expires or fails becomes a dead letter, and
  * whoever runs the message is told again.
  */
-export class Aborts implements Feature<ConsumeContext> {
-  readonly #broker: ConsumeContext
+export class Aborts implements Feature<DeliveryContext> {
+  readonly #broker: DeliveryContext
   readonly #limit: FairLimit
 
-  constructor(broker: ConsumeContext) {
+  constructor(broker: DeliveryContext) {
     this.#broker = broker
     this.#limit = broker.limits.add({
       name: 'aborted jobs that have not ended',
@@ -65,7 +66,7 @@ export class Aborts implements Feature<ConsumeContext> {
     term.periodic(SWEEP_MS, () => this.#sweep(term).catch(() => {}))
   }
 
-  handlers(): Handlers<ConsumeContext> {
+  handlers(): Handlers<DeliveryContext> {
     return { ABORT_JOB: (request, caller) => this.#abort(request, caller) }
   }
 
@@ -144,7 +145,7 @@ export class Aborts implements Feature<ConsumeContext> {
   }
 }
 
-function membersOf(group: string, { consumers }: ConsumeContext): ClientInfo[] {
+function membersOf(group: string, { consumers }: DeliveryContext): ClientInfo[] {
   return [...(consumers.find(group)?.members.values() ?? [])]
 }
 
@@ -152,7 +153,7 @@ async function copiesOf(
   origin: string,
   group: string,
   messageId: string,
-  broker: ConsumeContext
+  broker: DeliveryContext
 ): Promise<Found[]> {
   const reader = new CopyReader(broker)
   const found: Found[] = []

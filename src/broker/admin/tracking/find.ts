@@ -1,16 +1,16 @@
 import { topicNeed } from '../../../access/index.ts'
-import type { Sender } from '../../../protocol/index.ts'
 import {
   compareText,
   type FoundMessages,
   isGroupTopic,
   isSystemTopic,
   READ,
-  responseTo
+  responseTo,
+  type Sender
 } from '../../../protocol/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Handlers } from '../../core/handler.ts'
+import type { DeliveryContext } from '../../features/delivery/context.ts'
 import { type Copy, CopyReader, STAGING_TOPICS } from './copies.ts'
 
 /**
@@ -25,7 +25,7 @@ const PER_STAGING_TOPIC_MAX = 256
 const FOUND_MAX = 32
 
 /** FIND_MESSAGES: searches the key index for each topic that the sender may read. */
-export const findMessages: Handlers<ConsumeContext> = {
+export const findMessages: Handlers<DeliveryContext> = {
   async FIND_MESSAGES(request, caller, broker) {
     const { gate, store } = broker
     const sender = clientOf(request, caller)
@@ -51,7 +51,7 @@ function sortKeyOf(topic: string): string {
 }
 
 async function search(
-  { store, gate, platform, modes }: ConsumeContext,
+  { store, gate, platform, modes }: DeliveryContext,
   { sender, key, ranks }: { sender: Sender; key: string; ranks: readonly string[] }
 ): Promise<FoundMessages> {
   const { clock } = platform

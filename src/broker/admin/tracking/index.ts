@@ -1,5 +1,5 @@
-import type { ConsumeContext } from '../../consume/context.ts'
 import { type Handlers, wrapped } from '../../core/handler.ts'
+import type { DeliveryContext } from '../../features/delivery/context.ts'
 import { CancelledIndex } from './cancelledIndex.ts'
 import { findMessages } from './find.ts'
 import { jobSummary } from './jobSummary.ts'
@@ -12,7 +12,7 @@ import { type Pops, trackMessage } from './track.ts'
 export { Aborts } from './abortJob.ts'
 
 /** Creates the handlers that find a message and report its state for each group. */
-export function trackingHandlers(pops: Pops, reports: Reports): Handlers<ConsumeContext> {
+export function trackingHandlers(pops: Pops, reports: Reports): Handlers<DeliveryContext> {
   const index = new PendingIndex()
   return wrapped(
     {

@@ -14,9 +14,9 @@ import {
   responseTo,
   retryTopic
 } from '../../../protocol/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import type { Handlers } from '../../core/handler.ts'
 import { Yielder } from '../../core/largeResponses.ts'
+import type { DeliveryContext } from '../../features/delivery/context.ts'
 import type { CancelledIndex } from './cancelledIndex.ts'
 import { countDeadLetters } from './openMessages.ts'
 import { byDueTime, type PendingIndex } from './pendingIndex.ts'
@@ -39,7 +39,7 @@ interface Listed {
 export const jobSummary = (
   index: PendingIndex,
   cancelled: CancelledIndex
-): Handlers<ConsumeContext> => ({
+): Handlers<DeliveryContext> => ({
   async GET_JOB_SUMMARY({ header }, _caller, broker) {
     const { topic, group = '', limit = 0, dueFromMs = 0, afterPosition = -1 } = header
     if (limit < 0 || limit > PENDING_LIST_MAX)
@@ -75,7 +75,7 @@ async function countQueued(
   origin: string,
   group: string,
   cancelled: CancelledIndex,
-  broker: ConsumeContext
+  broker: DeliveryContext
 ): Promise<void> {
   const { store, modes, topics, platform } = broker
   const { tables, queues } = store
@@ -108,7 +108,7 @@ async function countQueued(
 export async function entriesOf(
   listed: readonly Listed[],
   group: string,
-  { store }: ConsumeContext
+  { store }: DeliveryContext
 ): Promise<PendingEntry[]> {
   const entries: PendingEntry[] = []
   let responseBytes = 0

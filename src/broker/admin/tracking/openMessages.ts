@@ -1,9 +1,9 @@
 import { DLQ_PREFIX, OpenMessages, OpenOfGroup, responseTo } from '../../../protocol/index.ts'
 import type { Store } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import type { Handlers } from '../../core/handler.ts'
 import { Yielder } from '../../core/largeResponses.ts'
-import { leasedGroups } from '../../metadata/groups/index.ts'
+import type { DeliveryContext } from '../../features/delivery/context.ts'
+import { leasedGroups } from '../../features/pop/leasedGroups.ts'
 import type { PendingIndex } from './pendingIndex.ts'
 import type { Pops } from './track.ts'
 
@@ -13,7 +13,7 @@ const PER_SOURCE_MAX = 10_000
 const LISTED_RETRIES_MAX = 5
 
 /** GET_OPEN_MESSAGES. */
-export function openMessages(pops: Pops, index: PendingIndex): Handlers<ConsumeContext> {
+export function openMessages(pops: Pops, index: PendingIndex): Handlers<DeliveryContext> {
   return {
     async GET_OPEN_MESSAGES(request, _caller, broker) {
       const { store } = broker
@@ -67,7 +67,7 @@ export function openMessages(pops: Pops, index: PendingIndex): Handlers<ConsumeC
 }
 
 /** Returns each topic with each group that has progress in it. */
-function subscriptionsOf({ store, modes }: ConsumeContext): [topic: string, group: string][] {
+function subscriptionsOf({ store, modes }: DeliveryContext): [topic: string, group: string][] {
   const keys = new Set(store.tables.offsets.keys())
   for (const group of store.tables.groups.keys())
     for (const mode of modes.all)

@@ -9,9 +9,9 @@ import {
   responseTo,
   retryTopic
 } from '../../../protocol/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import type { Handlers } from '../../core/handler.ts'
 import { Yielder } from '../../core/largeResponses.ts'
+import type { DeliveryContext } from '../../features/delivery/context.ts'
 import type { MessageState, Span } from '../../features/delivery/index.ts'
 import type { ReportService } from '../../features/workers/index.ts'
 import { type Copy, CopyReader } from './copies.ts'
@@ -31,7 +31,7 @@ interface Head {
 }
 
 /** LIST_QUEUED_JOBS: the messages that wait or run in a group, in the order of the log. */
-export const queuedJobs = (index: PendingIndex, reports: Reports): Handlers<ConsumeContext> => ({
+export const queuedJobs = (index: PendingIndex, reports: Reports): Handlers<DeliveryContext> => ({
   async LIST_QUEUED_JOBS({ header }, _caller, broker) {
     const { topic, group, limit, isRunning = false, afterPosition = -1 } = header
     if (limit < 1 || limit > PENDING_LIST_MAX)
@@ -93,12 +93,12 @@ function waits({ state, retries = 0 }: MessageState): boolean {
 }
 
 /** Returns the topics in whose queues a group gets the messages that were sent to `origin`. */
-export function sourcesOf(origin: string, group: string, { topics }: ConsumeContext): string[] {
+export function sourcesOf(origin: string, group: string, { topics }: DeliveryContext): string[] {
   const all = new Set([origin, retryTopic(group), ...popRetryTopics(origin, group)])
   return [...all].filter(topic => topics.find(topic) !== undefined)
 }
 
-function problemOf(topic: string, group: string, broker: ConsumeContext): string | null {
+function problemOf(topic: string, group: string, broker: DeliveryContext): string | null {
   if (broker.consumers.find(group)?.messageModel === 'BROADCASTING')
     return `${group} broadcasts: only its members know which messages wait or run`
   return featureProblem(broker.topics.find(topic) ?? { topicName: topic }, 'jobList')
@@ -108,7 +108,7 @@ async function candidatesOf(
   origin: string,
   group: string,
   isRunning: boolean,
-  broker: ConsumeContext
+  broker: DeliveryContext
 ): Promise<{ spans: Span[]; positions: number[] }> {
   const yielder = new Yielder(broker.platform.clock)
   const parts = []
@@ -130,7 +130,7 @@ async function* merged(
   spans: readonly Span[],
   positions: readonly number[],
   after: number,
-  { store, platform }: ConsumeContext
+  { store, platform }: DeliveryContext
 ): AsyncGenerator<number> {
   const { lookups, queues } = store
   const yielder = new Yielder(platform.clock)

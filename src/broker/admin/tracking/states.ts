@@ -11,15 +11,16 @@ import {
   SystemTopic
 } from '../../../protocol/index.ts'
 import { hiddenReason, subjectOf } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import { wasCancelled } from '../../features/deduplication/markers.ts'
+import type { DeliveryContext } from '../../features/delivery/context.ts'
 import { GroupFilters, isPassed, type MessageState } from '../../features/delivery/index.ts'
+import { leasedGroups, mayHaveRun } from '../../features/pop/leasedGroups.ts'
+import { skipOf } from '../../features/pop/skippedOffsets.ts'
 import { SqlFilter } from '../../features/sqlFilter/index.ts'
 import { isTagType, type Subscription, tagSubscription } from '../../metadata/clients/index.ts'
-import { leasedGroups, mayHaveRun, skipOf } from '../../metadata/groups/index.ts'
 import type { Copy } from './copies.ts'
 
-type Needs = Pick<ConsumeContext, 'store' | 'consumers' | 'modes' | 'filters' | 'term'>
+type Needs = Pick<DeliveryContext, 'store' | 'consumers' | 'modes' | 'filters' | 'term'>
 
 /** States that are meaningless if reads skip the message. */
 const STATES_UNLESS_SKIPPED: readonly MessageState['state'][] = [

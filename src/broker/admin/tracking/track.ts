@@ -1,5 +1,4 @@
 import { groupNeed, topicNeed } from '../../../access/index.ts'
-import type { Sender } from '../../../protocol/index.ts'
 import {
   BODY_CORRECTED,
   compareText,
@@ -20,12 +19,13 @@ import {
   response,
   responseTo,
   retryTopic,
+  type Sender,
   TrackedMessage
 } from '../../../protocol/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Handlers } from '../../core/handler.ts'
 import { messageRejection } from '../../features/accounts/auth/index.ts'
+import type { DeliveryContext } from '../../features/delivery/context.ts'
 import type { PopService } from '../../features/delivery/index.ts'
 import { type Copy, CopyReader, STAGING_TOPICS } from './copies.ts'
 import { eventsOf } from './events.ts'
@@ -54,7 +54,7 @@ interface TrackTarget {
 }
 
 /** TRACK_MESSAGE: all copies of a message in this log, with their states. */
-export const trackMessage = (pops: Pops): Handlers<ConsumeContext> => ({
+export const trackMessage = (pops: Pops): Handlers<DeliveryContext> => ({
   async TRACK_MESSAGE(request, caller, broker) {
     const sender = clientOf(request, caller)
     const reader = new CopyReader(broker)
@@ -108,7 +108,7 @@ async function targetOf(
   { header }: RequestOf<'TRACK_MESSAGE'>,
   sender: Sender,
   reader: CopyReader,
-  broker: ConsumeContext
+  broker: DeliveryContext
 ): Promise<TrackTarget | RemotingCommand> {
   const needsOf = (topic: string) => [topicNeed(topic, READ)]
   const { offset = null } = header
@@ -131,7 +131,7 @@ async function targetOf(
   return rejection ?? { topic: named.origin, uniqueKey: named.uniqueKey, named }
 }
 
-function groupsOf(topic: string, { consumers, store, modes }: ConsumeContext): string[] {
+function groupsOf(topic: string, { consumers, store, modes }: DeliveryContext): string[] {
   return [
     ...consumers.groupsOfTopic(topic),
     ...store.tables.groupsOf(topic),
@@ -146,7 +146,7 @@ async function copiesOf(
   { topic, uniqueKey, named }: TrackTarget,
   groups: readonly string[],
   reader: CopyReader,
-  { store }: ConsumeContext
+  { store }: DeliveryContext
 ): Promise<Copy[]> {
   const ofGroups = groups.flatMap(group => [
     retryTopic(group),
@@ -171,7 +171,7 @@ async function copiesOf(
 async function entriesOf(
   copies: readonly Copy[],
   groups: readonly string[],
-  broker: ConsumeContext
+  broker: DeliveryContext
 ): Promise<MessageCopy[]> {
   const original = copies.findLast(({ topic, origin }) => topic === origin)
   const entries: MessageCopy[] = []

@@ -30,7 +30,7 @@ import { offsetWithoutLeader } from '../../metadata/offsets/index.ts'
 
 type Needs = Pick<
   CoreContext,
-  'platform' | 'logger' | 'config' | 'store' | 'members' | 'limits' | 'server'
+  'platform' | 'logger' | 'config' | 'store' | 'members' | 'limits' | 'server' | 'consumeHooks'
 >
 
 /** Interval for retrying held requests, in ms. A role change retries immediately. */
@@ -420,7 +420,7 @@ export class Forwarder {
 
   #reject(item: ForwardedRequest, reason = this.#siteProblem() ?? this.#leaderProblem()): void {
     const reply =
-      offsetWithoutLeader(item.request, this.#broker.store) ??
+      offsetWithoutLeader(item.request, this.#broker) ??
       response(ResponseCode.SERVICE_NOT_AVAILABLE, `service not available now: ${reason}`)
     this.#respond(item, reply)
   }

@@ -6,6 +6,7 @@ import {
   type FieldsOf,
   type GroupRecord,
   isDrained,
+  mappingInfoOf,
   NO_REPEATS,
   OTHER_QUEUES,
   OWN_VERSION,
@@ -29,7 +30,6 @@ import type { LiveConfig } from '../../config/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { isJoining } from '../../features/clusterMetadata/index.ts'
 import { otherQueuesOf } from '../../features/clusterMetadata/storedPlacements.ts'
-import { mappingInfoOf } from '../../features/staticTopics/mapping.ts'
 import type { KnownLeader } from './leaderRelay.ts'
 import { otherGroups, STORED_GROUPS } from './storedGroups.ts'
 

@@ -12,17 +12,16 @@ import {
   TopicPerm
 } from '../../../protocol/index.ts'
 import type { GroupSettings, MessageFilter } from '../../../store/index.ts'
-import { parseFailed } from '../../features/delivery/checks.ts'
-import { FilterSyntaxError, RetryFilter, SQL92 } from '../../features/sqlFilter/index.ts'
 import {
   type ConsumerGroup,
   differingSubscribers,
   isTagType,
+  notSupported,
+  parseFailed,
   type Subscription,
   SubscriptionSyntaxError,
   tagSubscription
 } from '../../metadata/clients/index.ts'
-import { liteReadProblem } from '../../metadata/groups/index.ts'
 import { badParameterCode } from '../../produce/send/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { Pull } from './pull.ts'
@@ -30,7 +29,7 @@ import type { QueriedSubscriptions } from './queriedSubscriptions.ts'
 
 type Needs = Pick<
   ConsumeContext,
-  'config' | 'consumers' | 'topics' | 'groups' | 'forbidden' | 'filters' | 'store'
+  'config' | 'consumers' | 'topics' | 'groups' | 'forbidden' | 'consumeHooks' | 'store'
 >
 
 const BROADCASTING = 'BROADCASTING'
@@ -61,7 +60,7 @@ export class PullChecks {
 
   /** Returns the rejection of the pull, or null if it may read. */
   check(pull: Pull): RemotingCommand | null {
-    const { config, groups, topics } = this.#broker
+    const { config, consumeHooks, groups, topics } = this.#broker
     const host = config.settings.publicHost
     if ((config.settings.permission & TopicPerm.read) === 0)
       return forbidden('broker', `the broker[${host}] pulling message is forbidden`)
@@ -83,8 +82,8 @@ export class PullChecks {
       )
     if ((topic.perm & TopicPerm.read) === 0)
       return forbidden('topic', `the topic[${pull.topic}] pulling message is forbidden`)
-    const liteProblem = liteReadProblem(group, pull.topic, topics)
-    if (liteProblem !== null) return forbidden('group', liteProblem)
+    const problem = consumeHooks.stagesOf(topic)?.groupProblem?.(group) ?? null
+    if (problem !== null) return forbidden('group', problem)
     if (pull.queueId < 0 || pull.queueId >= topic.readQueueNums)
       return response(
         badParameterCode(pull.version),
@@ -99,16 +98,18 @@ export class PullChecks {
     pull.tagHashes = null
     pull.filter = null
     if ((pull.sysFlag & PullSysFlag.classFilter) !== 0) return notSupported(CLASS_FILTER)
-    const rejected = this.#resolveSubscription(pull, group) ?? this.#rejected(pull)
-    if (rejected === null && this.#broker.config.values.filterSupportRetry)
+    const { filterSupportRetry, rejectPullConsumerEnable } = this.#broker.config.values
+    const rejected =
+      this.#resolveSubscription(pull, group) ??
+      (rejectPullConsumerEnable ? this.#rejected(pull) : null)
+    if (rejected === null && filterSupportRetry)
       pull.filter = this.#retryFilter(pull) ?? pull.filter
     return rejected
   }
 
-  /** Rejects pull consumers if `rejectPullConsumerEnable` is set, as RocketMQ 5.3 does. */
+  /** Rejects pull consumers, as RocketMQ 5.3 does with `rejectPullConsumerEnable`. */
   #rejected(pull: Pull): RemotingCommand | null {
-    if (!this.#broker.config.values.rejectPullConsumerEnable || isSystemGroup(pull.group))
-      return null
+    if (isSystemGroup(pull.group)) return null
     const consumers = this.#broker.consumers.find(pull.group)
     const isPushed = consumers !== undefined && consumers.consumeType !== CONSUME_ACTIVELY
     if (isPushed || consumers?.members.has(pull.connection.id) === true) return null
@@ -165,16 +166,18 @@ export class PullChecks {
 
   #heartbeatFilter(pull: Pull, subscription: Subscription): RemotingCommand | null {
     if (subscription.classFilterMode) return notSupported(CLASS_FILTER)
-    if (!isTagType(subscription.expressionType)) return this.#heartbeatSqlFilter(pull, subscription)
+    if (!isTagType(subscription.expressionType))
+      return this.#heartbeatExpression(pull, subscription)
     pull.tagHashes = subscription.codes
     return null
   }
 
-  /** Sets the SQL92 filter of a heartbeat. */
-  #heartbeatSqlFilter(
+  /** Sets the filter of a heartbeat whose expression is not tags. */
+  #heartbeatExpression(
     pull: Pull,
     { expressionType, filter }: Subscription
   ): RemotingCommand | null {
+    if (this.#broker.consumeHooks.expressionType === undefined) return notSupported(expressionType)
     if (filter === null)
       return response(
         ResponseCode.FILTER_DATA_NOT_EXIST,
@@ -186,7 +189,7 @@ export class PullChecks {
   }
 
   /** Returns the filters for the original topics of retries, where all members have the same. */
-  #retryFilter(pull: Pull): RetryFilter | null {
+  #retryFilter(pull: Pull): MessageFilter | null {
     if (pull.topic !== `${RETRY_PREFIX}${pull.group}`) return null
     const filters = new Map<string, MessageFilter>()
     for (const [topic, all] of this.#broker.consumers.find(pull.group)?.subscribers ?? []) {
@@ -196,7 +199,7 @@ export class PullChecks {
     }
     if (filters.size === 0 || !this.#broker.config.values.enablePropertyFilter) return null
     pull.tagHashes = null
-    return new RetryFilter(filters)
+    return this.#broker.consumeHooks.expressionType!.retryFilter(filters)
   }
 
   /** Sets the filter from the consumer's own subscription. */
@@ -206,7 +209,7 @@ export class PullChecks {
   ): RemotingCommand | null {
     if (!isTagType(expressionType)) {
       if (expression === null || expression === '') return parseFailed()
-      return this.#ownSqlFilter(pull, expression, expressionType)
+      return this.#ownExpression(pull, expression, expressionType)
     }
     const known = this.#expressions.get(expression ?? '')
     if (known !== undefined) {
@@ -227,14 +230,17 @@ export class PullChecks {
   }
 
   /**
-   * Sets the consumer's own SQL92 filter. If it does not compile, RocketMQ lets all messages pass
-   * (docs/reference/compatibility.md).
+   * Sets the consumer's own filter other than tags. If it does not compile, RocketMQ lets all
+   * messages pass (docs/reference/compatibility.md).
    */
-  #ownSqlFilter(pull: Pull, expression: string, expressionType: string): RemotingCommand | null {
-    if (!this.#broker.config.values.enablePropertyFilter) return notSupported(expressionType)
-    if (expressionType !== SQL92) return parseFailed()
-    const filter = this.#broker.filters.compile(expression)
-    if (filter instanceof FilterSyntaxError) return parseFailed()
+  #ownExpression(pull: Pull, expression: string, expressionType: string): RemotingCommand | null {
+    const { config, consumeHooks } = this.#broker
+    const type = consumeHooks.expressionType
+    if (type === undefined || !config.values.enablePropertyFilter)
+      return notSupported(expressionType)
+    if (expressionType !== type.name) return parseFailed()
+    const filter = type.compile(expression)
+    if (filter instanceof Error) return parseFailed()
     pull.filter = filter
     return null
   }
@@ -274,11 +280,4 @@ const FORBIDDEN_TYPES = {
 function forbidden(by: keyof typeof FORBIDDEN_TYPES, remark: string): RemotingCommand {
   const fields: ResponseTexts<'PULL_MESSAGE'> = { forbiddenType: FORBIDDEN_TYPES[by] }
   return response(ResponseCode.NO_PERMISSION, remark, fields)
-}
-
-function notSupported(expressionType: string): RemotingCommand {
-  return response(
-    ResponseCode.SYSTEM_ERROR,
-    `The broker does not support consumer to filter message by ${expressionType}`
-  )
 }

@@ -3,7 +3,6 @@ import { isRollingBack } from '../../features/migration/migrationState.ts'
 import type { ConsumeContext } from '../context.ts'
 import { PullPath } from './pullPath.ts'
 
-export { notifyMembers, PullMode } from '../../features/delivery/pullMode.ts'
 export { PullHolds } from './holds.ts'
 export { PullPath }
 
@@ -13,7 +12,7 @@ export function pulling(
   path: PullPath
 ): Feature<ConsumeContext> {
   return {
-    handlers: () => ({ ...path.handlers(), ...path.skipped.handlers() }),
+    handlers: () => path.handlers(),
     start() {
       holds.start(path.rerun)
       path.lag.start(() => holds.wakeAll())
@@ -29,15 +28,11 @@ export function pulling(
       })
     },
     roleChanged: () => path.servingHost.roleChanged(),
-    lead(term) {
-      path.servingHost.lead()
-      path.followerReads.lead(term)
-    },
+    lead: () => path.servingHost.lead(),
     stop() {
       path.lag.stop()
       holds.stop()
       path.end()
-      path.skipped.stop()
     }
   }
 }

@@ -36,26 +36,19 @@ interface Redirect {
  * takes one more round trip through this member.
  */
 export class MemberLag {
+  lags: boolean = false
+  /** Whether a leader is known to have more. Otherwise this member may be the best there is. */
+  isBehindLeader: boolean = false
   readonly #broker: Needs
   /** The leader's commit index at the last checks, oldest first; infinite without a leader. */
   readonly #commitIndexes: number[] = []
   /** Broker ids to suggest, the best first; empty while this member does not lag. */
   #brokerIds: readonly number[] = []
-  #knowsLeader: boolean = false
   #redirects: BoundedMap<string, Redirect> | null = null
   #timer: Timer | null = null
 
   constructor(broker: Needs) {
     this.#broker = broker
-  }
-
-  get lags(): boolean {
-    return this.#brokerIds.length > 0
-  }
-
-  /** Whether a leader is known to have more. Otherwise this member may be the best there is. */
-  get isBehindLeader(): boolean {
-    return this.lags && this.#knowsLeader
   }
 
   /** Calls `whileLagging` after each check that finds this member lagging. */
@@ -69,6 +62,7 @@ export class MemberLag {
   stop(): void {
     this.#timer?.cancel()
     this.#brokerIds = []
+    this.lags = this.isBehindLeader = false
   }
 
   /**
@@ -99,8 +93,9 @@ export class MemberLag {
       return
     }
     const status = store.raft.status()
-    this.#knowsLeader = status.leaderId !== null
     this.#brokerIds = this.#isLate(status) ? this.#alternatives(status) : []
+    this.lags = this.#brokerIds.length > 0
+    this.isBehindLeader = this.lags && status.leaderId !== null
     if (this.lags === lagged) return
     this.#redirects = null
     logger.info(

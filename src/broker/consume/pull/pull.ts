@@ -1,6 +1,5 @@
 import type { MemoryReservation } from '../../../platform/index.ts'
 import {
-  logicalOffset,
   type PullHeader,
   PullSysFlag,
   RequestCode,
@@ -8,8 +7,8 @@ import {
 } from '../../../protocol/index.ts'
 import type { Connection, RequestHead } from '../../../remoting/index.ts'
 import type { GroupSettings, MessageFilter } from '../../../store/index.ts'
-import type { QueuePart } from '../../features/staticTopics/queuePart.ts'
-import { PullNumbering } from '../../metadata/offsets/index.ts'
+import type { QueuePart } from '../../core/consumeHooks.ts'
+import type { PullNumbering } from '../../metadata/offsets/index.ts'
 
 /** One pull while it is handled or held. It copies the fields of the header, which is reused. */
 export class Pull implements RequestHead {
@@ -34,13 +33,15 @@ export class Pull implements RequestHead {
   readonly subscription: string | null
   readonly subVersion: number
   readonly expressionType: string
+  /** Whether it comes from a `DefaultLitePullConsumer`. */
+  readonly isLite: boolean
   /** Monotonic, ms. */
   readonly arrivedMs: number
-  /** Part of a logical queue that is read; null if the client names the physical queue. */
+  /** Set by a stage if the client has named another queue than the one that is read. */
   readonly part: QueuePart | null
   /** Hashes of the matching tags, set by the last check; null matches all. */
   tagHashes: ReadonlySet<number> | null = null
-  /** The SQL92 filter, set by the last check; null if there is none. */
+  /** The filter other than tags, set by the last check; null if there is none. */
   filter: MessageFilter | null = null
   /** The group's settings, set by the last check. */
   settings: GroupSettings | null = null
@@ -61,7 +62,7 @@ export class Pull implements RequestHead {
   memory: MemoryReservation | null = null
   /** The offset that the client sent. */
   readonly requestedOffset: number
-  readonly numbering = new PullNumbering()
+  readonly numbering: PullNumbering = { isAliased: false, passedGapEnd: 0, checkedEpoch: -1 }
 
   constructor(
     header: PullHeader,
@@ -90,6 +91,8 @@ export class Pull implements RequestHead {
     this.subscription = header.subscription
     this.subVersion = subscriptionVersionMs(header.subVersion, header.language)
     this.expressionType = header.expressionType
+    this.isLite =
+      this.code === RequestCode.LITE_PULL_MESSAGE || (this.sysFlag & PullSysFlag.litePull) !== 0
     this.arrivedMs = arrivedMs
     this.part = part
   }
@@ -97,13 +100,6 @@ export class Pull implements RequestHead {
   /** The offset as the client numbers it, for the empty result that defers the pull. */
   get extFields(): Record<string, string> {
     const { part, requestedOffset: offset } = this
-    return { queueOffset: String(part === null ? offset : logicalOffset(part.segment, offset)) }
-  }
-
-  /** Whether it comes from a `DefaultLitePullConsumer`. */
-  get isLite(): boolean {
-    return (
-      this.code === RequestCode.LITE_PULL_MESSAGE || (this.sysFlag & PullSysFlag.litePull) !== 0
-    )
+    return { queueOffset: String(part?.clientOffset(offset) ?? offset) }
   }
 }

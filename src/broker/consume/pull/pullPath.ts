@@ -23,17 +23,10 @@ import {
 } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
 import { type PullResult, PullStatus, REPAIR_TIMEOUT_MS } from '../../../store/index.ts'
+import type { QueuePart, ReadQueue } from '../../core/consumeHooks.ts'
 import type { Handle, Handlers } from '../../core/handler.ts'
-import { SkippedMessages } from '../../features/changedFilters/skippedMessages.ts'
 import { flowOf, quotaResponse } from '../../core/metering.ts'
-import { FollowerReads } from '../../features/followerReads/followerReads.ts'
-import {
-  isLogical,
-  logicalResponse,
-  type QueuePart,
-  StaticPulls
-} from '../../features/staticTopics/index.ts'
-import { isCommitOfMember } from '../../metadata/clients/index.ts'
+import { differingSubscribers, isCommitOfMember } from '../../metadata/clients/index.ts'
 import { PullOffsets } from '../../metadata/offsets/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { PullChecks } from './checks.ts'
@@ -58,17 +51,14 @@ type Needs = Pick<
   | 'offsets'
   | 'resets'
   | 'holds'
-  | 'filters'
+  | 'consumeHooks'
   | 'stats'
-  | 'rates'
-  | 'otherGroups'
   | 'gate'
   | 'accountsLease'
   | 'limits'
   | 'quotas'
   | 'audit'
   | 'term'
-  | 'members'
   | 'storeHost'
 >
 
@@ -106,8 +96,6 @@ const tooManyHeld = response(
  */
 export class PullPath {
   readonly lag: MemberLag
-  readonly followerReads: FollowerReads
-  readonly skipped: SkippedMessages
   readonly servingHost: ServingHost
   readonly #broker: Needs
   readonly #queried: QueriedSubscriptions
@@ -129,22 +117,16 @@ export class PullPath {
     maxOffset: 0,
     offsetDelta: null
   }
-  readonly #static: StaticPulls
 
   constructor(broker: Needs) {
     this.#broker = broker
     this.lag = new MemberLag(broker)
-    this.followerReads = new FollowerReads(broker)
-    this.skipped = new SkippedMessages(broker)
     this.servingHost = new ServingHost(broker)
     this.#queried = new QueriedSubscriptions(broker.limits)
     this.#checks = new PullChecks(broker, this.#queried)
     this.#offsets = new PullOffsets(broker)
     this.#tail = new PullScheduler(broker.platform.clock, TAIL_BUDGET_MS, this.#evaluate)
     this.#backlog = new PullScheduler(broker.platform.clock, BACKLOG_BUDGET_MS, this.#evaluate)
-    this.#static = new StaticPulls(broker, (header, caller, part) =>
-      this.#submit(this.#newPull(header, caller.connection, caller.account, part), true)
-    )
   }
 
   /**
@@ -155,8 +137,9 @@ export class PullPath {
     const header = this.#header
     if (!scanPullHeader(frame, header) || (header.commandFlag & CommandFlag.response) !== 0)
       return false
-    // Another group may have the messages, and gets the whole request.
-    if (this.#broker.topics.find(header.topic)?.mapping !== undefined) return false
+    const { consumeHooks, topics } = this.#broker
+    // A stage needs the whole request.
+    if (consumeHooks.stagesOf(topics.find(header.topic))?.pull !== undefined) return false
     const account = this.#broker.gate.isOn ? this.#admit(frame, header, connection) : ''
     if (account === null) return false
     connection.track(header, header.commandFlag, header.queueOffset)
@@ -178,14 +161,17 @@ export class PullPath {
     return isAdmitted ? quotas.payerOf(signed, code, from) : null
   }
 
-  /** Returns the general path, for static topics and headers that the scanner does not read. */
+  /** Returns the general path, for topics with stages and headers that the scanner does not read. */
   handlers(): Handlers<ConsumeContext> {
+    const { consumeHooks, topics } = this.#broker
+    const read: ReadQueue = (header, { connection, account }, part) =>
+      this.#submit(this.#newPull(header, connection, account, part), true)
     const pull: Handle<RemotingCommand> = (request, caller) => {
       const header = this.#header
       pullHeaderFromCommand(request, header)
-      const topic = this.#broker.topics.find(header.topic)
-      if (isLogical(topic, request)) return this.#static.take(topic, request, header, caller)
-      this.#submit(this.#newPull(header, caller.connection, caller.account), true)
+      const stages = consumeHooks.stagesOf(topics.find(header.topic))
+      if (stages?.pull !== undefined) return stages.pull(request, header, caller, read)
+      read(header, caller, null)
       return null
     }
     return { PULL_MESSAGE: pull, LITE_PULL_MESSAGE: pull }
@@ -233,15 +219,16 @@ export class PullPath {
 
   #run(pull: Pull, first: boolean): void {
     const { quotas, accountsLease } = this.#broker
-    const spansGapsUntil = this.#offsets.toStore(pull)
-    if (pull.part !== null && this.#static.hasMoved(pull.topic, pull.part)) {
+    const isOrdinary = this.#broker.store.queues.isOrdinary(pull.offset)
+    const spansGapsUntil = isOrdinary ? pull.offset : this.#offsets.toStore(pull)
+    if (pull.part?.hasMoved() === true) {
       this.#redirect(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, 'QUEUE_MOVED', pull.offset)
       return
     }
     // Before the checks, whose tables may be outdated, and the read, whose disk may hang.
     const mayWait = (pull.sysFlag & PullSysFlag.suspend) !== 0
     const isBehind = accountsLease.isExpired ? this.lag.lags : this.lag.isBehindLeader && first
-    const isForLeader = isBehind || this.followerReads.awaitsReset(pull)
+    const isForLeader = isBehind || this.#broker.resets.awaitsLeader(pull)
     if (isForLeader && mayWait && !this.lag.hasReturned(pull)) {
       this.#redirect(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, MEMBER_LAGS, pull.offset)
       return
@@ -261,7 +248,7 @@ export class PullPath {
     const reset = this.#broker.resets.find(pull.group, pull.topic, pull.queueId)
     if (reset !== null && this.#isReset(pull, reset)) return
     if (first && !pull.wasSlowed && usage?.mayOverdraw('command', 0) !== false) this.#commit(pull)
-    if (this.#redirectAfterFork(pull) || pull.connection.closed) return
+    if ((!isOrdinary && this.#redirectAfterFork(pull)) || pull.connection.closed) return
     if (this.#redirectIfUnread(pull)) return
     if (usage !== null && !pull.wasSlowed && usage.readWaitMs(flowOf(pull)) > 0) {
       pull.wasSlowed = true
@@ -273,7 +260,7 @@ export class PullPath {
     }
     const memory = pull.memory ?? reservationFor(pull, this.#broker.platform.memory)
     pull.memory = null
-    const shared = this.skipped.filterOf(pull)
+    const shared = pull.tagHashes === null && pull.filter === null ? null : this.#sharedFilter(pull)
     const result = this.#broker.store.reader.pull({
       account: pull.account,
       group: pull.group,
@@ -309,6 +296,13 @@ export class PullPath {
         this.#failed(pull, error)
       }
     )
+  }
+
+  /** Returns the filter that replaces a pull's own, if the filters of its group differ. */
+  #sharedFilter(pull: Pull) {
+    const { consumers, consumeHooks } = this.#broker
+    const subscribers = differingSubscribers(consumers.find(pull.group), pull.topic)
+    return subscribers && consumeHooks.sharedFilter?.(pull)
   }
 
   #onRead(pull: Pull, result: PullResult, memory: MemoryReservation, first: boolean): void {
@@ -380,9 +374,10 @@ export class PullPath {
   #write(pull: Pull, result: PullResult | null): void {
     const { connection, part } = pull
     this.#head.offsetDelta = null
-    if (part !== null) Object.assign(this.#head, logicalResponse(this.#head, part, pull.offset))
+    if (part !== null) Object.assign(this.#head, part.clientPositions(this.#head, pull.offset))
     const { stats, platform, store } = this.#broker
-    let translated = this.#offsets.toClient(pull, this.#head, result)
+    const hasForked = store.tables.epochs.current !== null
+    let translated = hasForked ? this.#offsets.toClient(pull, this.#head, result) : null
     // Our client finds brokers by their name, and compares offset ids.
     if (result !== null && result.bytes > 0 && pull.language !== OWN_LANGUAGE)
       translated = this.servingHost.rewrite(translated ? [translated] : result.chunks) ?? translated
@@ -439,12 +434,15 @@ export class PullPath {
   #finish(pull: Pull, result: PullResult, first: boolean): void {
     pull.wasSlowed = false
     if (pull.connection.closed) return
-    const code = this.#offsets.correct(pull, result, pullCode(result.status, pull.offset))
+    const found = pullCode(result.status, pull.offset)
+    const isOutside =
+      result.status === PullStatus.OFFSET_TOO_SMALL || pull.offset > result.maxOffset
+    const code = isOutside ? this.#offsets.correct(pull, result, found) : found
     if (code === null) {
       this.#evaluate(pull, first)
       return
     }
-    const behind = this.#isBehind(pull, result.status, code)
+    const behind = code === ResponseCode.PULL_OFFSET_MOVED && this.#isBehind(pull, result.status)
     const isAtEnd = code === ResponseCode.PULL_NOT_FOUND || behind
     const mayHold = !this.lag.lags || this.lag.hasReturned(pull)
     if (first && isAtEnd && mayHold && (pull.sysFlag & PullSysFlag.suspend) !== 0) {
@@ -491,7 +489,7 @@ export class PullPath {
       head.suggestWhichBrokerId =
         result.behindBytes > settings.hotDataBytes
           ? group.whichBrokerWhenConsumeSlowly
-          : group.brokerId || this.followerReads.brokerIdFor(pull)
+          : group.brokerId || (this.#broker.consumeHooks.brokerIdFor?.(pull) ?? 0)
     if (!behind) return
     head.code = ResponseCode.PULL_RETRY_IMMEDIATELY
     head.nextBeginOffset = pull.offset
@@ -502,9 +500,8 @@ export class PullPath {
    * Returns whether this follower lags, and so must not reset the client's offset: it does not have
    * the end of the queue yet. Only the leader can move a reader after a fork (R-F3).
    */
-  #isBehind({ topic, queueId, offset }: Pull, status: PullStatus, code: number): boolean {
+  #isBehind({ topic, queueId, offset }: Pull, status: PullStatus): boolean {
     return (
-      code === ResponseCode.PULL_OFFSET_MOVED &&
       status !== PullStatus.OFFSET_TOO_SMALL &&
       !this.#broker.term.isActive &&
       (!this.#broker.config.values.offsetCheckInSlave ||

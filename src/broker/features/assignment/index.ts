@@ -11,13 +11,17 @@ import {
   retriesOf,
   type SetMessageRequestModeRequestBody
 } from '../../../protocol/index.ts'
-import { REQUEST_MODES, type RequestMode, type TopicSettings } from '../../../store/index.ts'
+import {
+  isStatic,
+  REQUEST_MODES,
+  type RequestMode,
+  type TopicSettings
+} from '../../../store/index.ts'
 import type { Handlers } from '../../core/handler.ts'
 // Imported from its file: that folder's index.ts exports handlers, which need the context.
 import { consumerIds } from '../../metadata/clients/consumerIds.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
 import { type MetadataKind, valueKind } from '../clusterMetadata/index.ts'
-import { isStatic } from '../staticTopics/index.ts'
 import { hasForeignPullers } from '../workers/pullers.ts'
 import { assign } from './allocate.ts'
 import { SubscribeRoutes } from './routes.ts'

@@ -9,10 +9,12 @@ import {
 } from '../../../protocol/index.ts'
 import { CLUSTER, passesFilter } from '../../../store/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
-import type { Pull } from '../../consume/pull/pull.ts'
+import type { CheckedPull } from '../../core/consumeHooks.ts'
+import type { Feature } from '../../core/feature.ts'
 import type { Handlers } from '../../core/handler.ts'
 import { differingSubscribers } from '../../metadata/clients/index.ts'
-import { keysOf, SKIPPED_BY_FILTER } from '../../metadata/groups/index.ts'
+import { keysOf } from '../pop/leasedGroups.ts'
+import { SKIPPED_BY_FILTER } from '../pop/skippedOffsets.ts'
 import { MemberFilter, selects } from '../sqlFilter/index.ts'
 
 type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'consumers' | 'members' | 'term'>
@@ -24,7 +26,7 @@ const REPORT_TIMEOUT_MS = 10_000
  * Records in the log that pulls have skipped messages which another member of their group selects.
  * A broker cannot prevent that: the client owns the queue, and drops what it has not subscribed to.
  */
-export class SkippedMessages {
+export class SkippedMessages implements Feature<ConsumeContext> {
   readonly #broker: Needs
   /** Store time of the oldest such message that the log may not know, by `topic@group`, ms. */
   readonly #pending = new Map<string, number>()
@@ -36,14 +38,11 @@ export class SkippedMessages {
     this.#reporting = new PeriodicTask(broker.platform.clock, () => this.#report())
   }
 
-  /** Returns the filter that replaces a pull's own, if its group's filters differ; else null. */
-  filterOf(pull: Pull): MemberFilter | null {
+  readonly sharedFilter = (pull: CheckedPull): MemberFilter => {
     const { topic, group, tagHashes, filter, connection } = pull
-    if (tagHashes === null && filter === null) return null
-    const others = differingSubscribers(this.#broker.consumers.find(group), topic)
-      ?.filter(({ versions }) => !versions.has(connection.id))
+    const others = differingSubscribers(this.#broker.consumers.find(group), topic)!
+      .filter(({ versions }) => !versions.has(connection.id))
       .map(({ subscription }) => subscription)
-    if (others === undefined) return null
     return new MemberFilter([{ tags: [], codes: tagHashes, filter }, ...others], (bytes, at) => {
       if (passesFilter(bytes.subarray(at), pull)) return true
       if (others.some(each => selects(each, bytes, at)))

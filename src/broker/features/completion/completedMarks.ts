@@ -1,9 +1,9 @@
 import { retryTopic, type StoredMessage } from '../../../protocol/index.ts'
 import { COMPLETED, type Command, completedOf } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import { Yielder } from '../../core/largeResponses.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
+import type { DeliveryContext } from '../delivery/context.ts'
 import type { GroupProgress } from '../delivery/mode.ts'
 import { queuePositionOf } from '../delivery/queueProgress.ts'
 
@@ -18,10 +18,10 @@ const SLICE_MAX = 2_000
  * acknowledgement or commit has reached the log.
  */
 export class CompletedMarks {
-  readonly #broker: ConsumeContext
+  readonly #broker: DeliveryContext
   readonly #limit: FairLimit
 
-  constructor(broker: ConsumeContext) {
+  constructor(broker: DeliveryContext) {
     this.#broker = broker
     this.#limit = broker.limits.add({
       name: 'completed messages without an acknowledgement',

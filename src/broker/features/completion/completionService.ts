@@ -15,7 +15,6 @@ import {
   type StoredMessage
 } from '../../../protocol/index.ts'
 import type { Command, MessageInput, PopAck } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import { storeOnce } from '../../core/due/index.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { Caller, Handlers } from '../../core/handler.ts'
@@ -24,6 +23,7 @@ import { originIdOf } from '../../core/originId.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import type { SendPath } from '../../produce/send/index.ts'
 import { relocatedPosition } from '../delivery/acks.ts'
+import type { DeliveryContext } from '../delivery/context.ts'
 import { CompletedMarks } from './completedMarks.ts'
 import { NextMessages } from './nextMessages.ts'
 import { leaseOf, listedSteps, type Source, type Step, type StepFields } from './step.ts'
@@ -43,15 +43,15 @@ const WITHOUT_BODY = { body: Buffer.alloc(0) }
  *
  * COMPLETE_MESSAGES puts the usual steps of a busy worker into one entry, and skips the others.
  */
-export class CompletionService implements Feature<ConsumeContext> {
-  readonly #broker: ConsumeContext
+export class CompletionService implements Feature<DeliveryContext> {
+  readonly #broker: DeliveryContext
   readonly #path: SendPath
   readonly #marks: CompletedMarks
   readonly #markers: StepMarkers
   /** By marker name, without the digest. It is held until the outcome of the entry is known. */
   readonly #mutex = new KeyedMutex()
 
-  constructor(broker: ConsumeContext, path: SendPath) {
+  constructor(broker: DeliveryContext, path: SendPath) {
     this.#broker = broker
     this.#path = path
     this.#marks = new CompletedMarks(broker)
@@ -62,7 +62,7 @@ export class CompletionService implements Feature<ConsumeContext> {
     this.#marks.lead(term)
   }
 
-  handlers(): Handlers<ConsumeContext> {
+  handlers(): Handlers<DeliveryContext> {
     return {
       COMPLETE_MESSAGE: (request, caller) => this.#handle(request, caller),
       COMPLETE_MESSAGES: (request, caller) => this.#handleBatch(request, caller)

@@ -1,4 +1,5 @@
 /** Checks the messages that a completion sends, as if its consumer had sent each of them. */
+
 import {
   BatchReader,
   COMPLETION_SENDS_MAX,
@@ -12,7 +13,6 @@ import {
   TopicPerm
 } from '../../../protocol/index.ts'
 import type { MessageInput, TopicSettings } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Caller } from '../../core/handler.ts'
 import type { AccountUsage } from '../../core/metering.ts'
@@ -26,6 +26,7 @@ import {
   type SendRejection
 } from '../../produce/validation/index.ts'
 import { illegal, topicRejection } from '../deduplication/checks.ts'
+import type { DeliveryContext } from '../delivery/context.ts'
 import { deferredForDrain } from '../drain/step.ts'
 
 type Completion = RequestOf<'COMPLETE_MESSAGE'> | RequestOf<'COMPLETE_MESSAGES'>
@@ -37,14 +38,14 @@ export class NextMessages {
   /** The UNIQ_KEY of each message, after `inputs`. */
   ids: string[] = []
   readonly #path: SendPath
-  readonly #broker: ConsumeContext
+  readonly #broker: DeliveryContext
   readonly #request: Completion
   readonly #caller: Caller
   readonly #usage: AccountUsage | null
   readonly #topics: readonly string[]
   readonly #queueIds: readonly number[]
 
-  constructor(path: SendPath, broker: ConsumeContext, request: Completion, caller: Caller) {
+  constructor(path: SendPath, broker: DeliveryContext, request: Completion, caller: Caller) {
     this.#path = path
     this.#broker = broker
     this.#request = request

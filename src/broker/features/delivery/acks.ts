@@ -11,8 +11,8 @@ import {
   retryTopic
 } from '../../../protocol/index.ts'
 import type { PopAck, PopQueueRef, Store } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import type { Handlers } from '../../core/handler.ts'
+import type { DeliveryContext } from './context.ts'
 import type { DeliveryMode } from './mode.ts'
 
 const NOTHING_NAMED = 'the batch names no message'
@@ -22,7 +22,7 @@ const NOTHING_NAMED = 'the batch names no message'
  * once the acknowledgements are committed. Messages that are no longer in flight are ignored, as in
  * RocketMQ: they were already acknowledged or redelivered.
  */
-export const ackHandlers: Handlers<ConsumeContext> = {
+export const ackHandlers: Handlers<DeliveryContext> = {
   async ACK_MESSAGE(request, caller, broker) {
     const queue = await broker.modes.queueOf(request)
     const { offset, extraInfo } = request.header
@@ -85,7 +85,7 @@ export function relocatedPosition(
 /** Returns the rejection if the queue does not exist, or null. */
 export function checkQueue(
   { topic, group, queueId }: PopQueueRef,
-  broker: Pick<ConsumeContext, 'topics' | 'modes'>,
+  broker: Pick<DeliveryContext, 'topics' | 'modes'>,
   remoteAddress: string
 ): RemotingCommand | null {
   const settings = broker.topics.findReadable(topic)
@@ -112,7 +112,7 @@ export function checkOffset(
   offset: number,
   extraInfo: string,
   end: number,
-  { store, modes }: Pick<ConsumeContext, 'store' | 'modes'>
+  { store, modes }: Pick<DeliveryContext, 'store' | 'modes'>
 ): RemotingCommand | null {
   const { topic, queueId } = queue
   const minOffset = store.queues.minOffset(topic, queueId)

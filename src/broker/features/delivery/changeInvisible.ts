@@ -1,8 +1,8 @@
 import { decodePopHandle, failureIn, ResponseCode, response } from '../../../protocol/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import type { Handlers } from '../../core/handler.ts'
 import { checkOffset, checkQueue } from './acks.ts'
 import { checkInvisible } from './checks.ts'
+import type { DeliveryContext } from './context.ts'
 import { gatewayOf } from './popRequest.ts'
 
 /** Maximum number of failed deliveries that a client may report at once. */
@@ -24,7 +24,7 @@ const FAILURES_MAX = 10_000
  * the message, as in POP_MESSAGE. An ordering key records the `reason` and `stack` of its failure.
  * `clientId` names the worker that renews a lease.
  */
-export const changeInvisibleTime: Handlers<ConsumeContext> = {
+export const changeInvisibleTime: Handlers<DeliveryContext> = {
   async CHANGE_MESSAGE_INVISIBLETIME(request, caller, broker) {
     const { header } = request
     const queue = await broker.modes.queueOf(request)

@@ -7,19 +7,20 @@ import {
   WORKER_BATCH_MAX
 } from '../../../protocol/index.ts'
 import { POP_MESSAGES_MAX, TOPIC_NAME_BYTES_MAX, type TopicSettings } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import { STATE_FULL } from '../../core/limits/index.ts'
 import {
   isTagType,
+  parseFailed,
   SubscriptionSyntaxError,
   tagSubscription
 } from '../../metadata/clients/index.ts'
-import { liteReadProblem } from '../../metadata/groups/index.ts'
+import { liteReadProblem } from '../lite/liteReads.ts'
 import { FilterSyntaxError, SQL92 } from '../sqlFilter/index.ts'
+import type { DeliveryContext } from './context.ts'
 import type { Outcomes } from './mode.ts'
 import type { PopRequest } from './popRequest.ts'
 
-type Needs = Pick<ConsumeContext, 'config' | 'topics' | 'groups' | 'filters'>
+type Needs = Pick<DeliveryContext, 'config' | 'topics' | 'groups' | 'filters'>
 
 interface ReadRequest {
   readonly group: string
@@ -33,7 +34,7 @@ interface ReadRequest {
  */
 export function checkRead(
   read: ReadRequest,
-  broker: Pick<ConsumeContext, 'config' | 'topics' | 'groups'>,
+  broker: Pick<DeliveryContext, 'config' | 'topics' | 'groups'>,
   remoteAddress: string,
   verb = 'peeking'
 ): RemotingCommand | TopicSettings {
@@ -121,7 +122,7 @@ export function outcomesProblem(pop: PopRequest, { outcomes }: Outcomes): string
 /** Rejects a read by which a lite group would bypass its subscriptions. */
 export function checkLiteGroup(
   { group, topic }: ReadRequest,
-  { groups, topics }: Pick<ConsumeContext, 'topics' | 'groups'>
+  { groups, topics }: Pick<DeliveryContext, 'topics' | 'groups'>
 ): RemotingCommand | null {
   const problem = liteReadProblem(groups.find(group), topic, topics)
   return problem === null ? null : response(ResponseCode.NO_PERMISSION, problem)
@@ -130,7 +131,7 @@ export function checkLiteGroup(
 /** Rejects invisible times beyond RocketMQ's limit, the maximum delay of a timer message. */
 export function checkInvisible(
   invisibleMs: number,
-  broker: Pick<ConsumeContext, 'config'>
+  broker: Pick<DeliveryContext, 'config'>
 ): RemotingCommand | null {
   const longestMs = broker.config.values.timerMaxDelaySec * 1_000
   if (invisibleMs >= 0 && invisibleMs <= longestMs) return null
@@ -143,7 +144,7 @@ export function checkInvisible(
 /** Sets the filter of a pop or notification. Returns the rejection of an invalid one, or null. */
 export function setFilter(
   pop: PopRequest,
-  broker: Pick<ConsumeContext, 'filters'>
+  broker: Pick<DeliveryContext, 'filters'>
 ): RemotingCommand | null {
   pop.tagHashes = null
   pop.filter = null
@@ -164,11 +165,4 @@ export function setFilter(
     if (error instanceof SubscriptionSyntaxError) return parseFailed()
     throw error
   }
-}
-
-export function parseFailed(): RemotingCommand {
-  return response(
-    ResponseCode.SUBSCRIPTION_PARSE_FAILED,
-    "parse the consumer's subscription failed"
-  )
 }

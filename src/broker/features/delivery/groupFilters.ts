@@ -2,7 +2,6 @@ import { getOrInsert } from '../../../platform/index.ts'
 import { OWN_LANGUAGE } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
 import { jsonValues, QuotaUsage, ValueMap } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import { shortName } from '../../core/shortName.ts'
@@ -14,10 +13,11 @@ import {
   tagSubscription
 } from '../../metadata/clients/index.ts'
 import { SQL92, SqlFilter } from '../sqlFilter/index.ts'
+import type { DeliveryContext } from './context.ts'
 import type { PopRequest } from './popRequest.ts'
 import type { GroupFilter, PopMember } from './recipients.ts'
 
-type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'consumers' | 'filters'>
+type Needs = Pick<DeliveryContext, 'platform' | 'store' | 'consumers' | 'filters'>
 
 /** By `topic@group@` and the filter's name. */
 const RECORDED = new ValueMap('memberFilters', jsonValues<[type: string, expression: string]>())

@@ -1,11 +1,11 @@
 import type { MemoryReservation } from '../../../platform/index.ts'
 import { ResponseCode, type ResponseTexts, response, responseTo } from '../../../protocol/index.ts'
 import { PullStatus } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import type { Handlers } from '../../core/handler.ts'
 import { withReservation } from '../../core/reserving.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import { checkLiteGroup, checkRead } from './checks.ts'
+import type { DeliveryContext } from './context.ts'
 import type { PopHolds } from './holds.ts'
 import { POP_BYTES_MAX } from './popMemory.ts'
 
@@ -22,7 +22,7 @@ interface Peeked {
 }
 
 /** PEEK_MESSAGE (200052): returns the messages that a pop would find, without consuming them. */
-export const peekMessage: Handlers<ConsumeContext> = {
+export const peekMessage: Handlers<DeliveryContext> = {
   async PEEK_MESSAGE(request, caller, broker) {
     const { header } = request
     const requested = {
@@ -62,7 +62,7 @@ export const peekMessage: Handlers<ConsumeContext> = {
 }
 
 async function peek(
-  broker: ConsumeContext,
+  broker: DeliveryContext,
   group: string,
   topic: string,
   queueId: number,
@@ -103,7 +103,7 @@ async function peek(
 }
 
 /** POLLING_INFO (200055): counts the pops that wait for a topic, group and queue. */
-export function pollingInfo(holds: PopHolds): Handlers<ConsumeContext> {
+export function pollingInfo(holds: PopHolds): Handlers<DeliveryContext> {
   return {
     POLLING_INFO(request, caller, broker) {
       const { consumerGroup: group, topic, queueId } = request.header

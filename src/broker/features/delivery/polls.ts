@@ -1,16 +1,16 @@
 import { fieldText, type RemotingCommand } from '../../../protocol/index.ts'
 import type { TopicSettings } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { PollQuota } from '../../core/longPolling/index.ts'
 import { checkRead, setFilter } from './checks.ts'
+import type { DeliveryContext } from './context.ts'
 import { PopHolds } from './holds.ts'
 import { type PopRequest, pollMsOf } from './popRequest.ts'
 import { notificationResponse } from './responses.ts'
 
 /** The pops and notifications that wait for messages. All modes share them. */
 export class PopPolls {
-  readonly #broker: ConsumeContext
+  readonly #broker: DeliveryContext
   /**
    * Monotonic end of each group's polls, in ms. Keyed by its settings, so it is collected with the
    * group.
@@ -23,7 +23,7 @@ export class PopPolls {
   /** Runs a held request again, and sends its response. */
   readonly resume: (pop: PopRequest) => void
 
-  constructor(broker: ConsumeContext, resume: (pop: PopRequest) => void) {
+  constructor(broker: DeliveryContext, resume: (pop: PopRequest) => void) {
     const { limits, config, store } = broker
     this.#broker = broker
     this.resume = resume

@@ -10,17 +10,17 @@ import {
 } from '../../../protocol/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
 import { QuotaUsage } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import { type Caller, clientOf } from '../../core/caller.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { type FairLimit, STATE_FULL } from '../../core/limits/index.ts'
 import { flowOf, untilReadable } from '../../core/metering.ts'
-import { leasedGroups } from '../../metadata/groups/index.ts'
+import { leasedGroups } from '../pop/leasedGroups.ts'
 import { ackHandlers } from './acks.ts'
 import { changeInvisibleTime } from './changeInvisible.ts'
 import { outcomesProblem } from './checks.ts'
+import type { DeliveryContext } from './context.ts'
 import { Gateways } from './gateways.ts'
 import { GroupFilters } from './groupFilters.ts'
 import type { Outcomes } from './mode.ts'
@@ -40,8 +40,8 @@ const MEMORY_WAIT_MS = 2_000
  * and redelivers them if they are not acknowledged in time. Each request is routed to its
  * `DeliveryMode`.
  */
-export class PopService implements Feature<ConsumeContext> {
-  readonly #broker: ConsumeContext
+export class PopService implements Feature<DeliveryContext> {
+  readonly #broker: DeliveryContext
   /** Running pops by group. */
   readonly #running = new QuotaUsage()
   readonly #retryLimits: RetryLimits
@@ -51,7 +51,7 @@ export class PopService implements Feature<ConsumeContext> {
   /** Gateways that have messages in flight. */
   readonly gateways: Gateways
 
-  constructor(broker: ConsumeContext) {
+  constructor(broker: DeliveryContext) {
     this.#broker = broker
     this.#retryLimits = new RetryLimits(broker)
     this.#filterLimit = broker.limits.add({
@@ -66,7 +66,7 @@ export class PopService implements Feature<ConsumeContext> {
     })
   }
 
-  handlers(): Handlers<ConsumeContext> {
+  handlers(): Handlers<DeliveryContext> {
     const pop = {
       heldMs: pollMsOf,
       handle: (request: PollRequest, caller: Caller) => this.#take(this.#parse(request, caller))

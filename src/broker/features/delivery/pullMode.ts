@@ -11,13 +11,13 @@ import {
   Version,
   versionName
 } from '../../../protocol/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import type { Yielder } from '../../core/largeResponses.ts'
 import { isOwnClient } from '../../metadata/clients/clientInfo.ts'
 import type { ClientInfo } from '../../metadata/clients/index.ts'
 import { readsByPop } from '../assignment/index.ts'
 import type { ReportService } from '../workers/index.ts'
 import { changePrefetched } from '../workers/pullers.ts'
+import type { DeliveryContext } from './context.ts'
 import type { BlockingFailure, Lag, MessageState, QueuePosition, Reset, Tracked } from './mode.ts'
 import { QueueProgress, queuePositionOf, storeOffsets } from './queueProgress.ts'
 
@@ -26,7 +26,7 @@ export class PullMode extends QueueProgress {
   readonly blockingRetries = this
   readonly #reports: ReportService
 
-  constructor(broker: ConsumeContext, reports: ReportService) {
+  constructor(broker: DeliveryContext, reports: ReportService) {
     super(broker)
     this.#reports = reports
   }
@@ -138,7 +138,7 @@ export class PullMode extends QueueProgress {
 export function notifyMembers(
   reset: Pick<Reset, 'topic' | 'group' | 'timestamp' | 'force' | 'offsets'>,
   members: readonly ClientInfo[],
-  broker: Pick<ConsumeContext, 'offsets'>
+  broker: Pick<DeliveryContext, 'offsets'>
 ): void {
   const table = reset.offsets
   for (const [{ topic, queueId }, offset] of table)

@@ -4,12 +4,11 @@ import {
   type RemotingCommand,
   type StoredMessage
 } from '../../../protocol/index.ts'
-import type { PopQueueRef } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
+import { isStatic, type PopQueueRef } from '../../../store/index.ts'
 import type { Yielder } from '../../core/largeResponses.ts'
 import { isPreSubscribed } from '../../metadata/groups/index.ts'
-import { isStatic } from '../staticTopics/index.ts'
 import { changePrefetched } from '../workers/pullers.ts'
+import type { DeliveryContext } from './context.ts'
 import {
   type GroupProgress,
   type Lag,
@@ -24,9 +23,9 @@ import {
 
 /** The progress of a group that reads each queue sequentially from its consumer offset. */
 export abstract class QueueProgress implements GroupProgress {
-  protected readonly broker: ConsumeContext
+  protected readonly broker: DeliveryContext
 
-  constructor(broker: ConsumeContext) {
+  constructor(broker: DeliveryContext) {
     this.broker = broker
   }
 
@@ -177,7 +176,7 @@ export abstract class QueueProgress implements GroupProgress {
 }
 
 /** Writes the offsets of a reset to the log. That also voids the group's ordered deliveries. */
-export async function storeOffsets(reset: Reset, broker: ConsumeContext): Promise<null> {
+export async function storeOffsets(reset: Reset, broker: DeliveryContext): Promise<null> {
   const { term, group } = reset
   const topic = reset.topic.topicName
   const offsets = endingBatches(
@@ -196,7 +195,7 @@ export async function storeOffsets(reset: Reset, broker: ConsumeContext): Promis
  * the offset does that, in every version, so an unchanged one is first set to another value.
  */
 export function endingBatches(
-  { tables }: ConsumeContext['store'],
+  { tables }: DeliveryContext['store'],
   offsets: readonly QueuePosition[]
 ): QueuePosition[] {
   return offsets.flatMap(at =>
@@ -214,19 +213,19 @@ export function queuePositionOf(
 /** Returns whether the group's consumer offset is after the position. */
 export function isPassed(
   { group, topic, queueId, offset }: QueuePosition,
-  { store }: Pick<ConsumeContext, 'store'>
+  { store }: Pick<DeliveryContext, 'store'>
 ): boolean {
   return store.tables.consumerOffset(group, topic, queueId) > offset
 }
 
 /** Converts a log time to wall clock time. */
-export function wallMsOf(logMs: number, { store }: Pick<ConsumeContext, 'store'>): number {
+export function wallMsOf(logMs: number, { store }: Pick<DeliveryContext, 'store'>): number {
   return Math.round(store.storeClock.wallMs() + logMs - store.raft.timeMs())
 }
 
 export function messageIdAt(
   position: number | undefined,
-  { storeHost }: Pick<ConsumeContext, 'storeHost'>
+  { storeHost }: Pick<DeliveryContext, 'storeHost'>
 ): string {
   return position === undefined ? '' : offsetMessageId(storeHost, position)
 }
@@ -236,7 +235,7 @@ export function messageIdAt(
  * none.
  */
 export async function positionAt(
-  store: ConsumeContext['store'],
+  store: DeliveryContext['store'],
   topic: string,
   timestamp: number
 ): Promise<number> {

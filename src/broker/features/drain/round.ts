@@ -6,6 +6,7 @@ import {
   isFenced,
   javaHash,
   logicalQueuesOf,
+  ownerOfWaiting,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
@@ -16,6 +17,7 @@ import {
 } from '../../../protocol/index.ts'
 import {
   type Command,
+  isStatic,
   NUMBER_VALUES,
   type QueueRef,
   TEXT_VALUES,
@@ -25,7 +27,6 @@ import type { AdminContext } from '../../admin/context.ts'
 import { ownRecord, recordedGroups } from '../../cluster/registration/storedGroups.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { queryRoute } from '../assignment/routes.ts'
-import { isStatic, ownerOfWaiting } from '../staticTopics/mapping.ts'
 import { encodeMoved } from './movedMessages.ts'
 import type { Destination, Drain } from './step.ts'
 

@@ -4,10 +4,11 @@ import type { MemberStatus } from '../../../raft/index.ts'
 import { CLUSTER, isApplied, numberLists, ValueMap } from '../../../store/index.ts'
 import { followerBrokerId } from '../../config/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
-import type { Pull } from '../../consume/pull/pull.ts'
+import type { CheckedPull } from '../../core/consumeHooks.ts'
+import type { Feature } from '../../core/feature.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 
-type Needs = Pick<ConsumeContext, 'logger' | 'config' | 'store' | 'rates' | 'resets' | 'term'>
+type Needs = Pick<ConsumeContext, 'logger' | 'config' | 'store' | 'rates'>
 
 /** Has one value: messages per second when the leader became busy, and the followers' ids. */
 const PLAN = new ValueMap('followerReads', numberLists<[rate: number, ...brokerIds: number[]]>())
@@ -27,7 +28,7 @@ const LEADER_BROKER_ID = 0
  * in the log, so all members make the same suggestion and no consumer goes back and forth. It ends
  * by the rate of sends, because the move itself lowers the leader's utilization.
  */
-export class FollowerReads {
+export class FollowerReads implements Feature {
   readonly #broker: Needs
   /** The last plan that a pull has used, as stored and decoded. */
   #planText: string | undefined
@@ -38,7 +39,7 @@ export class FollowerReads {
   }
 
   /** Returns the member that should serve the consumer's next pull. */
-  brokerIdFor(pull: Pull): number {
+  readonly brokerIdFor = (pull: CheckedPull): number => {
     const { store } = this.#broker
     const text = PLAN.encoded(store.tables).get(KEY)
     if (text === undefined || this.#needsLeader(pull)) return LEADER_BROKER_ID
@@ -47,13 +48,7 @@ export class FollowerReads {
     return this.#brokerIds[crc32(pull.group) % this.#brokerIds.length] ?? LEADER_BROKER_ID
   }
 
-  /** Returns whether this follower must leave a pull to the leader, which announces its reset. */
-  awaitsReset({ group, topic, queueId }: Pull): boolean {
-    const { resets, store, term } = this.#broker
-    return !term.isActive && store.raft.leaderId !== null && resets.isPending(group, topic, queueId)
-  }
-
-  #needsLeader(pull: Pull): boolean {
+  #needsLeader(pull: CheckedPull): boolean {
     const { group, sysFlag } = pull
     const { tables, raft } = this.#broker.store
     return (

@@ -13,8 +13,8 @@ import {
   type Segment,
   textsOf
 } from '../../../protocol/index.ts'
+import type { StaticTopic } from '../../../store/index.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
-import type { StaticTopic } from '../staticTopics/mapping.ts'
 import type { InvokeOptions } from './otherGroups.ts'
 
 /** Fields that differ between a request for a logical queue and that for one of its segments. */

@@ -3,15 +3,15 @@ import {
   decodeProperties,
   keptProperties,
   MessageProperty,
+  ownersOf,
   propertiesText,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
   requestOf
 } from '../../../protocol/index.ts'
-import type { MessageInput } from '../../../store/index.ts'
+import type { MessageInput, StaticTopic } from '../../../store/index.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
-import { ownersOf, type StaticTopic } from '../staticTopics/mapping.ts'
 import { FORWARDED_FROM, FORWARDER_GROUP } from './lateArrivals.ts'
 
 type Needs = Pick<MetadataContext, 'logger' | 'config' | 'topics' | 'otherGroups'>

@@ -11,10 +11,10 @@ import {
   responseTo
 } from '../../../protocol/index.ts'
 import { type Command, mandatory, StoreError } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { epochName } from '../../metadata/offsets/index.ts'
 import type { SendRejection } from '../../produce/validation/index.ts'
+import type { DeliveryContext } from '../delivery/context.ts'
 import { gatewayValues, needsExactUsage, sessionCapacity } from './quotas.ts'
 import { homeRejection, readValues } from './values.ts'
 
@@ -48,7 +48,7 @@ export function rejectionEntry(
 /** Applies changes without messages, each if its version precondition is met. */
 export async function applyChanges(
   term: LeaderTerm,
-  broker: ConsumeContext,
+  broker: DeliveryContext,
   { changes, epoch, logEpoch }: GatewayHead,
   gateway: Gateway
 ): Promise<RemotingCommand> {

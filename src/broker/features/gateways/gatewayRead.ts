@@ -11,8 +11,8 @@ import {
   responseTo
 } from '../../../protocol/index.ts'
 import { isOnDisk, type StoreTables, type ValuePage } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import type { Handlers } from '../../core/handler.ts'
+import type { DeliveryContext } from '../delivery/context.ts'
 import { filterSeek } from './filterSeek.ts'
 import type { GatewayPops } from './pops.ts'
 import { gatewayValues, READ_BYTES_MAX } from './quotas.ts'
@@ -23,7 +23,7 @@ import { homeRejection, readValues } from './values.ts'
 const COPIES = 4
 
 /** GATEWAY_READ: returns values that gateways have stored, and which gateways are dead. */
-export const gatewayRead = (pops: GatewayPops): Handlers<ConsumeContext> => ({
+export const gatewayRead = (pops: GatewayPops): Handlers<DeliveryContext> => ({
   async GATEWAY_READ({ body }, { address }, broker) {
     const query = GatewayQuery.decode(body)
     const { space, keys, after, filter, gateways } = query

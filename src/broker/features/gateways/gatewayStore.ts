@@ -29,7 +29,6 @@ import {
   type TopicSettings,
   ValueMap
 } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import { clientOf } from '../../core/caller.ts'
 import { storeOnce } from '../../core/due/index.ts'
 import type { Handlers } from '../../core/handler.ts'
@@ -42,6 +41,7 @@ import {
   type NewTopic,
   type SendRejection
 } from '../../produce/validation/index.ts'
+import type { DeliveryContext } from '../delivery/context.ts'
 import { applyChanges, commandOf, rejectionEntry } from './changes.ts'
 import { deniedMessages } from './deniedMessages.ts'
 import type { GatewayPops } from './pops.ts'
@@ -51,7 +51,7 @@ import { untilLogApplied } from './untilLogApplied.ts'
 import { untilWritable } from './values.ts'
 
 type Needs = Pick<
-  ConsumeContext,
+  DeliveryContext,
   'platform' | 'store' | 'term' | 'logger' | 'topics' | 'stats' | 'quotas'
 >
 
@@ -98,7 +98,7 @@ export function gatewayStore(
   path: SendPath,
   pops: GatewayPops,
   quotas: GatewayQuotas
-): Handlers<ConsumeContext> {
+): Handlers<DeliveryContext> {
   /** Serializes each gateway's requests with messages: a retry waits for the first attempt. */
   const sending = new KeyedMutex()
   /** Two gateways may have the same message, so the second must see what the first stored. */

@@ -8,10 +8,10 @@ import {
   responseTo
 } from '../../../protocol/index.ts'
 import type { Store } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import type { Handlers } from '../../core/handler.ts'
 import { Yielder } from '../../core/largeResponses.ts'
 import { shortName } from '../../core/shortName.ts'
+import type { DeliveryContext } from '../delivery/context.ts'
 import { positionAt } from '../delivery/queueProgress.ts'
 import { KeyDispatcherPool } from './dispatchers.ts'
 import { type Operation, retry, rewind, skip } from './operations.ts'
@@ -20,7 +20,7 @@ import { keyProgress } from './progress.ts'
 const LIST_DEFAULT = 100
 const LIST_MAX = 1_000
 
-export const keyHandlers: Handlers<ConsumeContext> = {
+export const keyHandlers: Handlers<DeliveryContext> = {
   async GET_KEY_PROGRESS({ header }, _caller, { store, platform }) {
     const { topic, consumerGroup: group, key = null, limit = LIST_DEFAULT } = header
     if (limit < 0 || limit > LIST_MAX)

@@ -17,7 +17,6 @@ import {
   RETRY_QUEUE_ID,
   type TopicSettings
 } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import type { MetricFamilies } from '../../core/families.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { Handlers } from '../../core/handler.ts'
@@ -27,6 +26,7 @@ import type { FairLimit } from '../../core/limits/index.ts'
 import { shortName } from '../../core/shortName.ts'
 import { recordFailure } from '../deduplication/traceMarkers.ts'
 import { checkPop } from '../delivery/checks.ts'
+import type { DeliveryContext } from '../delivery/context.ts'
 import type {
   BlockingFailure,
   DeadLetter,
@@ -68,8 +68,8 @@ import { retryRef } from './topicLog.ts'
 const KEYS_MAX = 500_000
 
 /** Order by key (docs/guides/order-by-key.md): a message blocks its key, not its queue. */
-export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
-  readonly #broker: ConsumeContext
+export class KeyedMode implements DeliveryMode, Feature<DeliveryContext> {
+  readonly #broker: DeliveryContext
   readonly #polls: PopPolls
   readonly #takeRetries: TakeRetries
   readonly #checkPullRetries: (group: string) => void
@@ -81,7 +81,7 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
   readonly keyOrder = this
   readonly resentQueueId = RETRY_QUEUE_ID
 
-  constructor(broker: ConsumeContext, polls: PopPolls, unordered: UnorderedRetries) {
+  constructor(broker: DeliveryContext, polls: PopPolls, unordered: UnorderedRetries) {
     this.#broker = broker
     this.#polls = polls
     this.#takeRetries = unordered.takeRetries
@@ -105,7 +105,7 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
     return this.#broker.term.get(KeyDispatcherPool)
   }
 
-  handlers(): Handlers<ConsumeContext> {
+  handlers(): Handlers<DeliveryContext> {
     return keyHandlers
   }
 

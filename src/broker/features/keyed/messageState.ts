@@ -1,6 +1,6 @@
 import { ordersKeylessByQueue, type StoredMessage } from '../../../protocol/index.ts'
 import type { KeyedProgress } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
+import type { DeliveryContext } from '../delivery/context.ts'
 import type { MessageState, QueuePosition, Tracked } from '../delivery/mode.ts'
 import { isPassed, messageIdAt, queuePositionOf, wallMsOf } from '../delivery/queueProgress.ts'
 import { changePrefetched } from '../workers/pullers.ts'
@@ -11,7 +11,7 @@ export function resentState(
   message: Tracked,
   at: QueuePosition,
   progress: KeyedProgress,
-  broker: Pick<ConsumeContext, 'store' | 'storeHost'>
+  broker: Pick<DeliveryContext, 'store' | 'storeHost'>
 ): MessageState | null {
   const state = messageState(message, at, progress, broker)
   const out = progress.keys.get(state.key ?? '')?.out
@@ -23,7 +23,7 @@ export function messageState(
   message: Tracked,
   at: QueuePosition,
   { cursor, keys }: KeyedProgress,
-  broker: Pick<ConsumeContext, 'store' | 'storeHost'>
+  broker: Pick<DeliveryContext, 'store' | 'storeHost'>
 ): MessageState {
   const position = message.physicalOffset
   const isByQueue = ordersKeylessByQueue(broker.store.tables.topics.get(at.topic)?.attributes)
@@ -56,7 +56,7 @@ export function begunByKey(
   messages: readonly StoredMessage[],
   progress: KeyedProgress,
   revoke: boolean,
-  broker: ConsumeContext
+  broker: DeliveryContext
 ): (boolean | null)[] {
   const { topic, group, keys } = progress
   const all = messages.map(message => queuePositionOf(message, group))

@@ -3,10 +3,11 @@
  * order of their keys. The retry topic's offset advances after the key has recorded a message, so a
  * failover in between may deliver it twice, but never loses it.
  */
+
 import { ordersKeylessByQueue } from '../../../protocol/index.ts'
 import { dropIfHidden, type PopQueueRef, subjectIn } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
+import type { DeliveryContext } from '../delivery/context.ts'
 import { nextOffsetOf, queuesOf } from '../delivery/remainingRetries.ts'
 import { KeyDispatcherPool } from './dispatchers.ts'
 import { redeliver } from './operations.ts'
@@ -14,10 +15,10 @@ import { keyOf, propertyOf, retryRef } from './topicLog.ts'
 
 /** Runs at most one transfer per group and topic at a time. */
 export class KeyedRetries {
-  readonly #broker: ConsumeContext
+  readonly #broker: DeliveryContext
   readonly #running = new Set<string>()
 
-  constructor(broker: ConsumeContext) {
+  constructor(broker: DeliveryContext) {
     this.#broker = broker
   }
 

@@ -1,9 +1,9 @@
 import { getQueueId, retryTopic } from '../../../protocol/index.ts'
 import { dropIfHidden, type MessageInput, STRANDED, subjectIn } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import { type DueJob, DueWork, NEVER } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
+import type { DeliveryContext } from '../delivery/context.ts'
 import { queuesOf } from '../delivery/remainingRetries.ts'
 import { copyForTopic } from '../pending/delivery.ts'
 
@@ -16,12 +16,12 @@ type Stranded = readonly [position: string, name: string]
  * topic that their group now reads.
  */
 export class StrandedMessages {
-  readonly #broker: ConsumeContext
+  readonly #broker: DeliveryContext
   readonly #onStored: (topic: string, group: string) => void
   readonly #work: DueWork<Stranded>
 
   constructor(
-    broker: ConsumeContext,
+    broker: DeliveryContext,
     term: LeaderTerm,
     onStored: (topic: string, group: string) => void
   ) {

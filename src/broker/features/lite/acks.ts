@@ -1,6 +1,6 @@
 import { decodeLiteAcks, lightQueueOf, ResponseCode, response } from '../../../protocol/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import type { Handlers } from '../../core/handler.ts'
+import type { DeliveryContext } from '../delivery/context.ts'
 import type { LiteMode } from './liteMode.ts'
 
 /** Maximum number of messages in one request. Our client halves a batch that is rejected. */
@@ -10,7 +10,7 @@ const ACKS_MAX = 4_096
  * ACK_LITE_MESSAGES: acknowledges messages of a parent's lite topics with one command. Like
  * BATCH_ACK_MESSAGE, it ignores messages that are no longer in flight.
  */
-export function ackLiteMessages(mode: LiteMode): Handlers<ConsumeContext> {
+export function ackLiteMessages(mode: LiteMode): Handlers<DeliveryContext> {
   return {
     async ACK_LITE_MESSAGES({ header, body }, _caller, { store, term, stats }) {
       const { consumerGroup: group, topic: parent } = header

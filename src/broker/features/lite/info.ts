@@ -13,10 +13,10 @@ import {
   responseTo
 } from '../../../protocol/index.ts'
 import type { LightQueue, TopicSettings } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Caller, Handlers } from '../../core/handler.ts'
 import { isLiteParent } from '../../metadata/topics/index.ts'
+import type { DeliveryContext } from '../delivery/context.ts'
 import { type LiteGroup, liteGroupOf } from './liteGroup.ts'
 import { visibleUnreadOf } from './progress.ts'
 import { queuesOf, type Subscribers } from './subscribers.ts'
@@ -30,7 +30,7 @@ const TOP = 20
  * GET_BROKER_LITE_INFO (200074) to TRIGGER_LITE_DISPATCH (200079): the queries of mqadmin 5.5
  * (`LiteManagerProcessor`).
  */
-export function liteInfoHandlers(subscribers: () => Subscribers): Handlers<ConsumeContext> {
+export function liteInfoHandlers(subscribers: () => Subscribers): Handlers<DeliveryContext> {
   return {
     GET_BROKER_LITE_INFO: (_request, _caller, broker) => brokerInfo(broker, subscribers()),
     GET_PARENT_TOPIC_INFO: (request, _caller, broker) => parentInfo(request, broker),
@@ -48,7 +48,7 @@ export function liteInfoHandlers(subscribers: () => Subscribers): Handlers<Consu
   }
 }
 
-function brokerInfo(broker: ConsumeContext, subscribers: Subscribers): RemotingCommand {
+function brokerInfo(broker: DeliveryContext, subscribers: Subscribers): RemotingCommand {
   const { config, store } = broker
   const { tables } = store
   const topicMeta = new Map<string, number>()
@@ -89,14 +89,14 @@ function minutesOf({ attributes }: TopicSettings): number {
   return Number(attributes?.['lite.topic.expiration'] ?? -1)
 }
 
-function groupsOf(parent: string, { store }: ConsumeContext): string[] {
+function groupsOf(parent: string, { store }: DeliveryContext): string[] {
   return [...store.tables.groups.values()]
     .filter(group => liteGroupOf(group)?.parent === parent)
     .map(({ groupName }) => groupName)
 }
 
 /** Returns a lite parent topic, or the rejection for any other topic. */
-function liteParent(name: string, { topics }: ConsumeContext): TopicSettings | RemotingCommand {
+function liteParent(name: string, { topics }: DeliveryContext): TopicSettings | RemotingCommand {
   const topic = topics.find(name)
   if (topic === undefined)
     return response(ResponseCode.TOPIC_NOT_EXIST, `Topic [${name}] not exist.`)
@@ -104,7 +104,7 @@ function liteParent(name: string, { topics }: ConsumeContext): TopicSettings | R
   return response(ResponseCode.INVALID_PARAMETER, `Topic [${name}] type not match.`)
 }
 
-function liteGroup(name: string, { groups }: ConsumeContext): LiteGroup | RemotingCommand {
+function liteGroup(name: string, { groups }: DeliveryContext): LiteGroup | RemotingCommand {
   const group = groups.find(name)
   if (group === undefined)
     return response(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group [${name}] not exist.`)
@@ -116,7 +116,7 @@ function liteGroup(name: string, { groups }: ConsumeContext): LiteGroup | Remoti
 
 function parentInfo(
   { header }: RequestOf<'GET_PARENT_TOPIC_INFO'>,
-  broker: ConsumeContext
+  broker: DeliveryContext
 ): RemotingCommand {
   const parent = liteParent(header.topic, broker)
   if ('code' in parent) return parent
@@ -138,7 +138,7 @@ function parentInfo(
 
 async function topicInfo(
   { header }: RequestOf<'GET_LITE_TOPIC_INFO'>,
-  broker: ConsumeContext
+  broker: DeliveryContext
 ): Promise<RemotingCommand> {
   const { parentTopic, liteTopic } = header
   const parent = liteParent(parentTopic, broker)
@@ -169,7 +169,7 @@ async function topicInfo(
 
 function clientInfo(
   { header }: RequestOf<'GET_LITE_CLIENT_INFO'>,
-  broker: ConsumeContext,
+  broker: DeliveryContext,
   subscribers: Subscribers
 ): RemotingCommand {
   const { parentTopic, group, clientId } = header
@@ -208,7 +208,7 @@ function clientInfo(
 
 async function groupInfo(
   request: RequestOf<'GET_LITE_GROUP_INFO'>,
-  broker: ConsumeContext,
+  broker: DeliveryContext,
   caller: Caller
 ): Promise<RemotingCommand> {
   const { group } = request.header
@@ -259,7 +259,7 @@ async function groupInfo(
 async function lagOf(
   queue: LightQueue,
   lagCount: number,
-  { store }: ConsumeContext
+  { store }: DeliveryContext
 ): Promise<LiteLag> {
   const offset = store.queues.advance(
     queue.name,
@@ -277,7 +277,7 @@ async function lagOf(
 async function topicLag(
   body: ReturnType<typeof LiteGroupInfo.of>,
   liteTopic: string,
-  { store }: ConsumeContext
+  { store }: DeliveryContext
 ): Promise<RemotingCommand> {
   const name = lightQueueOf(body.parentTopic, liteTopic)
   const brokerOffset = store.queues.maxOffset(name, 0)

@@ -1,5 +1,4 @@
-import type { GroupSettings } from '../../../store/index.ts'
-import { liteParentOf } from '../../metadata/groups/index.ts'
+import { type GroupSettings, liteParentOf } from '../../../store/index.ts'
 
 /** Maximum number of lite topics per client, unless `lite.sub.client.quota` is set. */
 const QUOTA = 2_000

@@ -19,12 +19,12 @@ import {
   SHORT_REASON,
   type TopicSettings
 } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import type { Caller } from '../../core/handler.ts'
 import type { Yielder } from '../../core/largeResponses.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { LongPolls } from '../../core/longPolling/index.ts'
 import { committedQueues } from '../delivery/commits.ts'
+import type { DeliveryContext } from '../delivery/context.ts'
 import type {
   BlockingFailure,
   DeliveryMode,
@@ -66,7 +66,7 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
   readonly #subscribers: () => Subscribers
   readonly #held: LongPolls<LitePopRequest>
 
-  constructor(broker: ConsumeContext, polls: PopPolls, subscribers: () => Subscribers) {
+  constructor(broker: DeliveryContext, polls: PopPolls, subscribers: () => Subscribers) {
     super(broker, polls)
     this.#subscribers = subscribers
     this.#held = new LongPolls<LitePopRequest>(broker.platform.clock, broker.store, polls.quota, {

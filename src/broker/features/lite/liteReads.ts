@@ -1,11 +1,12 @@
-import { liteTopicOf, poppedTopicOf } from '../../../protocol/index.ts'
-import type { GroupSettings } from '../../../store/index.ts'
+import { isLightQueue, liteTopicOf, poppedTopicOf, RETRY_PREFIX } from '../../../protocol/index.ts'
+import { type GroupSettings, liteParentOf, type TopicSettings } from '../../../store/index.ts'
 import { isLiteParent, type TopicService } from '../../metadata/topics/index.ts'
 
-/** Returns the parent of the lite topics that a group reads; null for an ordinary group. */
-export function liteParentOf(group: GroupSettings | undefined): string | null {
-  const attributes = group?.['attributes'] as Readonly<Record<string, string>> | undefined
-  return attributes?.['lite.bind.topic'] || null
+/** Returns whether it is a parent or a lite topic, or may hold retries of POP (`G_T`, `G+T`). */
+export function mayHaveLiteMessages(topic: TopicSettings): boolean {
+  const name = topic.topicName
+  const mayBeRetries = name.startsWith(RETRY_PREFIX) && /[_+]/.test(name)
+  return isLiteParent(topic) || isLightQueue(name) || mayBeRetries
 }
 
 /**

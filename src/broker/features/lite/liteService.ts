@@ -1,13 +1,16 @@
-import type { ConsumeContext, LightUse } from '../../consume/context.ts'
+import type { TopicSettings } from '../../../store/index.ts'
+import type { PullStage } from '../../core/consumeHooks.ts'
 import type { MetricFamilies } from '../../core/families.ts'
 import type { Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import type { DeliveryContext, LightUse } from '../delivery/context.ts'
 import type { PopPolls } from '../delivery/polls.ts'
 import { ackLiteMessages } from './acks.ts'
 import { LiteExpiry } from './expiry.ts'
 import { liteInfoHandlers } from './info.ts'
 import { liteGroupOf } from './liteGroup.ts'
 import { LiteMode } from './liteMode.ts'
+import { liteReadProblem, mayHaveLiteMessages } from './liteReads.ts'
 import { queuesOf, Subscribers } from './subscribers.ts'
 import { LiteSubscriptions } from './subscriptions.ts'
 
@@ -18,27 +21,33 @@ const CLEARED_AT_ONCE = 5_000
  * state that clients rely on is in the log; the leader derives from it which clients have messages.
  */
 export class LiteService implements LightUse {
-  readonly #broker: ConsumeContext
+  readonly #broker: DeliveryContext
   readonly #subscriptions: LiteSubscriptions
   readonly #expiry: LiteExpiry
   readonly mode: LiteMode
   #subscribers: Subscribers
 
-  constructor(broker: ConsumeContext, polls: PopPolls) {
+  constructor(broker: DeliveryContext, polls: PopPolls) {
     const subscribers = (): Subscribers => this.#subscribers
     this.#broker = broker
+    broker.groups.memory.otherOffsetBytes = () => broker.store.tables.light.offsetBytes
     this.#subscriptions = new LiteSubscriptions(broker, subscribers)
     this.#expiry = new LiteExpiry(broker, this.#subscriptions, subscribers)
     this.mode = new LiteMode(broker, polls, subscribers)
     this.#subscribers = this.#newSubscribers()
   }
 
-  handlers(): Handlers<ConsumeContext> {
+  handlers(): Handlers<DeliveryContext> {
     return {
       ...this.#subscriptions.handler,
       ...ackLiteMessages(this.mode),
       ...liteInfoHandlers(() => this.#subscribers)
     }
+  }
+
+  pullStage(topic: TopicSettings): PullStage | null {
+    if (!mayHaveLiteMessages(topic)) return null
+    return { groupProblem: group => liteReadProblem(group, topic.topicName, this.#broker.topics) }
   }
 
   get waiting(): number {

@@ -1,5 +1,4 @@
 import { consumerNeeds } from '../../../access/index.ts'
-import type { Sender } from '../../../protocol/index.ts'
 import {
   isLiteTopicName,
   type LiteSubscription,
@@ -10,22 +9,22 @@ import {
   type RequestOf,
   ResponseCode,
   requestOf,
-  response
+  response,
+  type Sender
 } from '../../../protocol/index.ts'
-import type { TakenOver } from '../../../store/index.ts'
-import { LIGHT_BYTES } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
+import { LIGHT_BYTES, type TakenOver } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Caller, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
+import type { DeliveryContext } from '../delivery/context.ts'
 import { liteIdRejection } from './checks.ts'
 import { type LiteGroup, liteGroupOf } from './liteGroup.ts'
 import { startOffsets } from './progress.ts'
 import type { Subscribers } from './subscribers.ts'
 
 type Needs = Pick<
-  ConsumeContext,
+  DeliveryContext,
   | 'platform'
   | 'config'
   | 'store'
@@ -71,7 +70,7 @@ export class LiteSubscriptions {
    * is committed. Clients resend their whole subscription every 30 s, which writes nothing to the
    * log.
    */
-  get handler(): Handlers<ConsumeContext> {
+  get handler(): Handlers<DeliveryContext> {
     return {
       LITE_SUBSCRIPTION_CTL: (request, caller) => this.#change(request, caller)
     }

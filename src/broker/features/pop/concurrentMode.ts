@@ -8,15 +8,14 @@ import {
   type StoredMessage
 } from '../../../protocol/index.ts'
 import type { PopAck, PopCheckpoint, PopQueueRef, TopicSettings } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { Yielder } from '../../core/largeResponses.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
-import { leasedGroups, mayHaveRun } from '../../metadata/groups/index.ts'
 import { readsByPop } from '../assignment/index.ts'
 import { ackOf } from '../delivery/acks.ts'
 import { committedQueues } from '../delivery/commits.ts'
+import type { DeliveryContext } from '../delivery/context.ts'
 import type {
   BlockingFailure,
   DeliveryMode,
@@ -35,6 +34,7 @@ import { changedResponse, emptyResponse, notInFlightResponse } from '../delivery
 import { earlierFailures } from '../failed/index.ts'
 import { PopReplayer } from './formerPops.ts'
 import { InFlight, positionOf } from './inFlight.ts'
+import { leasedGroups, mayHaveRun } from './leasedGroups.ts'
 import { LeaseStart } from './leaseStart.ts'
 import { endLeases } from './outcomes.ts'
 import { checkpointAt, PopMode } from './popMode.ts'
@@ -42,6 +42,7 @@ import { PopReader } from './popReader.ts'
 import type { PoppedQueue, PopResult } from './popResult.ts'
 import { PopPositions } from './positions.ts'
 import { Revival } from './revival.ts'
+import { inFlightMessages } from './skippedOffsets.ts'
 import { UnreadRetries } from './unreadRetries.ts'
 import { WaitingJobs } from './waitingJobs.ts'
 import { isReturned, Workers } from './workers.ts'
@@ -58,16 +59,24 @@ const CHANGES_FACTOR = 2
  * leases: they take only what they start at once, so the log also knows which messages run. Their
  * next pop reports how each lease has ended (outcomes.ts).
  */
-export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<ConsumeContext> {
+export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<DeliveryContext> {
   readonly gatewayLeases = this
   readonly workerLeases = this
   readonly blockingRetries = this
+  readonly inFlightMessages = inFlightMessages(this.broker)
   /** Limits the batches in flight. */
   readonly #limit: FairLimit
+  readonly #orders: FairLimit
   #reviveCounter = 0
 
-  constructor(broker: ConsumeContext, polls: PopPolls) {
+  constructor(broker: DeliveryContext, polls: PopPolls) {
     super(broker, polls)
+    this.#orders = broker.limits.add({
+      name: 'memory of ordered batches',
+      memory: { unitBytes: 1, isForConsumers: true },
+      ownedBy: 'group',
+      usage: () => broker.store.tables.orderBytes
+    })
     this.#limit = broker.limits.add({
       name: 'popCkMaxBufferSize',
       memory: { unitBytes: 600, isForConsumers: true },
@@ -81,7 +90,7 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
   lead(term: LeaderTerm): void {
     const { broker } = this
     const positions = new PopPositions(broker.store, broker.platform.clock, term)
-    const reader = term.hold(new PopReader(broker, positions, this.#limit))
+    const reader = term.hold(new PopReader(broker, positions, this.#limit, this.#orders))
     term.hold(new LeaseStart(broker, term, reader))
     const inFlight = term.hold(new InFlight(broker, term))
     term.hold(new PopReplayer(broker, inFlight))

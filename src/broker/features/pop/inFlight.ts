@@ -11,7 +11,7 @@ import type {
 } from '../../../store/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { ackCommands } from '../../metadata/groups/index.ts'
+import { ackCommands } from './skippedOffsets.ts'
 
 type Needs = Pick<ConsumeContext, 'store'>
 

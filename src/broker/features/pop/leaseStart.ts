@@ -1,11 +1,12 @@
 import { BoundedMap, KeyedMutex } from '../../../platform/index.ts'
 import type { TopicSettings } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { leasedGroups, recordRedelivery, recordSkips } from '../../metadata/groups/index.ts'
+import type { DeliveryContext } from '../delivery/context.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import { hasForeignPullers, isPulled } from '../workers/pullers.ts'
+import { leasedGroups, recordRedelivery } from './leasedGroups.ts'
 import type { PopReader } from './popReader.ts'
+import { recordSkips } from './skippedOffsets.ts'
 
 /** Time after a pop without leases for which its group is assumed to have such a member, ms. */
 const SHARED_MS = 60_000
@@ -13,14 +14,14 @@ const SHARED_GROUPS_MAX = 10_000
 
 /** Maintains `leasedGroups` as pops arrive, during one leader term. */
 export class LeaseStart {
-  readonly #broker: ConsumeContext
+  readonly #broker: DeliveryContext
   readonly #term: LeaderTerm
   readonly #reader: PopReader
   readonly #mutex = new KeyedMutex()
   /** Monotonic time of the last pop without leases, by `topic@group`, ms. */
   readonly #sharedMs = new BoundedMap<string, number>(SHARED_GROUPS_MAX)
 
-  constructor(broker: ConsumeContext, term: LeaderTerm, reader: PopReader) {
+  constructor(broker: DeliveryContext, term: LeaderTerm, reader: PopReader) {
     this.#broker = broker
     this.#term = term
     this.#reader = reader

@@ -14,7 +14,7 @@ import type { LeaderTerm } from '../../core/leaderTerm.ts'
 export type LeaseFilter = readonly [expressionType: string, expression: string]
 
 /** By `topic@group`. */
-const LEASED = new ValueMap('leasedGroups', jsonValues<LeaseFilter>())
+export const LEASED = new ValueMap('leasedGroups', jsonValues<LeaseFilter>())
 /** The end of the log when each group's offsets last stopped showing what has run. */
 const BEGUN_BEFORE = new ValueMap('begunBefore', NUMBER_VALUES)
 

@@ -14,8 +14,8 @@ import {
   type PopQueueRef,
   type TopicSettings
 } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import { readsByPop } from '../assignment/index.ts'
+import type { DeliveryContext } from '../delivery/context.ts'
 import type {
   DeliveryMode,
   InvisibleChange,
@@ -45,7 +45,7 @@ export class OrderedMode extends PopMode implements DeliveryMode {
   readonly #checkPullRetries: (group: string) => void
 
   constructor(
-    broker: ConsumeContext,
+    broker: DeliveryContext,
     polls: PopPolls,
     checkPullRetries = (_group: string): void => {}
   ) {

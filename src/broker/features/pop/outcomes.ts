@@ -1,13 +1,13 @@
 import { boundedFailure, type JobOutcome, retryTopic, TopicPerm } from '../../../protocol/index.ts'
 import type { JobDestination } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
-import { leasedGroups } from '../../metadata/groups/index.ts'
 import { recordFailure } from '../deduplication/traceMarkers.ts'
+import type { DeliveryContext } from '../delivery/context.ts'
 import type { Outcomes } from '../delivery/mode.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import { FailedMessages, retryDelayLevel } from '../failed/index.ts'
 import { InFlight } from './inFlight.ts'
+import { leasedGroups } from './leasedGroups.ts'
 import { Revival } from './revival.ts'
 
 /**
@@ -18,7 +18,7 @@ const SHORT_BACKOFF_MS = 5_000
 
 /** Implements `WorkerLeases.end`. `limit` is that of the batches in flight. */
 export async function endLeases(
-  broker: ConsumeContext,
+  broker: DeliveryContext,
   limit: FairLimit,
   pop: PopRequest,
   { retries, outcomes }: Outcomes
@@ -77,14 +77,14 @@ export async function endLeases(
   return dead.map((isDead, at) => isDead && returned[at]!.every(job => job.destination !== 'queue'))
 }
 
-function delayOf({ config }: ConsumeContext, { delayMs, failures }: JobOutcome): number {
+function delayOf({ config }: DeliveryContext, { delayMs, failures }: JobOutcome): number {
   const levelsMs = config.settings.delayLevelsMs
   const levelMs = levelsMs[Math.min(retryDelayLevel(failures), levelsMs.length) - 1] ?? 0
   return Math.min(delayMs < 0 ? levelMs : delayMs, config.values.timerMaxDelaySec * 1_000)
 }
 
 function destinationOf(
-  { store, topics, config }: ConsumeContext,
+  { store, topics, config }: DeliveryContext,
   limit: FairLimit,
   { topic, group }: PopRequest,
   { kind }: JobOutcome,

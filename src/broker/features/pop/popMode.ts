@@ -5,10 +5,10 @@ import {
   RetryMark
 } from '../../../protocol/index.ts'
 import type { PopCheckpoint, StoreTables, TopicSettings } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import { flowOf } from '../../core/metering.ts'
 import { checkPop } from '../delivery/checks.ts'
 import { committedQueues } from '../delivery/commits.ts'
+import type { DeliveryContext } from '../delivery/context.ts'
 import type { MessageState, QueuePosition, Tracked } from '../delivery/mode.ts'
 import type { PopPolls } from '../delivery/polls.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
@@ -36,7 +36,7 @@ const PASSES_MAX = 16
 export abstract class PopMode extends QueueProgress {
   protected readonly polls: PopPolls
 
-  constructor(broker: ConsumeContext, polls: PopPolls) {
+  constructor(broker: DeliveryContext, polls: PopPolls) {
     super(broker)
     this.polls = polls
   }
@@ -168,7 +168,7 @@ export function checkpointAt(
 }
 
 /** Returns null if the message is neither in flight nor acknowledged out of order. */
-function poppedState(at: QueuePosition, broker: ConsumeContext): MessageState | null {
+function poppedState(at: QueuePosition, broker: DeliveryContext): MessageState | null {
   const { tables } = broker.store
   const { queueId, offset } = at
   const inFlight = (

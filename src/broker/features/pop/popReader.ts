@@ -18,7 +18,6 @@ import {
 } from '../../../store/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
-import type { OffsetMove } from '../../metadata/groups/index.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import { firstOffset } from '../delivery/firstOffset.ts'
 import type { QueuePosition } from '../delivery/mode.ts'
@@ -31,6 +30,7 @@ import { asDelivered, deliverablePrefix, markOf, messagesIn } from './poppedMess
 import { PopResult } from './popResult.ts'
 import type { PopPositions } from './positions.ts'
 import { queueOrderOf } from './queueOrder.ts'
+import type { OffsetMove } from './skippedOffsets.ts'
 import { takeCommand } from './takeCommand.ts'
 import { WaitingJobs } from './waitingJobs.ts'
 
@@ -83,8 +83,10 @@ export class PopReader {
   readonly #broker: Needs
   readonly #positions: PopPositions
   readonly #inFlight: FairLimit
+  readonly #orders: FairLimit
 
-  constructor(broker: Needs, positions: PopPositions, inFlight: FairLimit) {
+  constructor(broker: Needs, positions: PopPositions, inFlight: FairLimit, orders: FairLimit) {
+    this.#orders = orders
     this.#broker = broker
     this.#inFlight = inFlight
     this.passing = new Passing(broker.store, inFlight)
@@ -292,7 +294,7 @@ export class PopReader {
     this.#positions.term.throwIfEnded()
     if (this.#isBlocked(pop, taken, queue)) return false
     if (pop.leases && isLeftToPullers(this.#broker, queue)) return false
-    const lacksMemory = taken.isOrdered && !this.#broker.groups.memory.admitsOrder(queue)
+    const lacksMemory = taken.isOrdered && !this.#admitsOrder(queue)
     if (lacksMemory || this.#isLimited(queue)) {
       taken.limited = true
       return false
@@ -300,6 +302,15 @@ export class PopReader {
     // The group's offset was reset already.
     resets.complete(queue.group, queue.topic, queue.queueId)
     return true
+  }
+
+  /** Returns whether the group has an ordered batch in the queue, or may get one. */
+  #admitsOrder(queue: PopQueueRef): boolean {
+    const { store, groups } = this.#broker
+    if (this.#orders.isAmple || store.tables.popOrder(queue) !== undefined) return true
+    if (this.#orders.admits(queue.group)) return true
+    groups.memory.markUnlessBegun(queue)
+    return false
   }
 
   /**

@@ -5,8 +5,8 @@ import {
   type Store,
   type TopicSettings
 } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
+import type { DeliveryContext } from '../delivery/context.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import { hasOtherFilters, RECHECK_MS } from '../delivery/recipients.ts'
 import { nextOffsetOf, retryQueuesOf } from '../delivery/remainingRetries.ts'
@@ -21,7 +21,7 @@ import { WaitingJobs } from './waitingJobs.ts'
 const FILTERED_MAX = 64
 
 /** Returns the log time from which a pop may find something in its queues; infinite if never. */
-export function readyMs(broker: ConsumeContext, pop: PopRequest, topic: TopicSettings): number {
+export function readyMs(broker: DeliveryContext, pop: PopRequest, topic: TopicSettings): number {
   if (broker.term.find(WaitingJobs)?.has(pop)) return 0
   const { store, term } = broker
   const passing = term.find(PopReader)?.passing
@@ -38,7 +38,7 @@ export function readyMs(broker: ConsumeContext, pop: PopRequest, topic: TopicSet
 }
 
 function* queuesOf(
-  broker: ConsumeContext,
+  broker: DeliveryContext,
   { group, queueId, order, leases }: PopRequest,
   { topicName }: TopicSettings
 ): Generator<PopQueueRef> {

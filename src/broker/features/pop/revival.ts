@@ -18,15 +18,16 @@ import {
   type PopCheckpoint,
   subjectOf
 } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import { AT_ONCE, type DueJob, DueQueue, DueWork, type Mark } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { ABORTED, abortFailure, leasedGroups } from '../../metadata/groups/index.ts'
 import { cancelledMarker, isReplacedRetry } from '../deduplication/markers.ts'
 import { recordFailure } from '../deduplication/traceMarkers.ts'
+import type { DeliveryContext } from '../delivery/context.ts'
 import { fitsFailure } from '../delivery/retryMessage.ts'
 import { earlierFailures, type FailedCopy, FailedMessages } from '../failed/index.ts'
+import { ABORTED, abortFailure } from '../workers/abortedJobs.ts'
 import { type InFlight, positionOf } from './inFlight.ts'
+import { leasedGroups } from './leasedGroups.ts'
 import type { WaitingJobs } from './waitingJobs.ts'
 import { isLeased, isReturned, type Workers } from './workers.ts'
 
@@ -64,7 +65,7 @@ interface Popped {
  * A job cannot wait in its queue if its group has stopped leasing, and moves to %RETRY%group.
  */
 export class Revival {
-  readonly #broker: ConsumeContext
+  readonly #broker: DeliveryContext
   readonly #term: LeaderTerm
   readonly #inFlight: InFlight
   readonly #workers: Workers
@@ -77,7 +78,7 @@ export class Revival {
   readonly #work: DueWork<Popped>
 
   constructor(
-    broker: ConsumeContext,
+    broker: DeliveryContext,
     term: LeaderTerm,
     { inFlight, workers, waiting }: { inFlight: InFlight; workers: Workers; waiting: WaitingJobs }
   ) {

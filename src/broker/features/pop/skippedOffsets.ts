@@ -1,5 +1,7 @@
 /** The offsets that a group has passed without consuming them, so that none counts as completed. */
+
 import { groupBy } from '../../../platform/index.ts'
+import { OffsetsInFlight } from '../../../protocol/index.ts'
 import {
   CLUSTER,
   type Command,
@@ -11,10 +13,15 @@ import {
   type StoreTables,
   ValueMap
 } from '../../../store/index.ts'
+import type { InFlightMessages } from '../../core/consumeHooks.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import type { MetadataContext } from '../../metadata/context.ts'
+import { countSkipped } from '../../metadata/groups/index.ts'
+import { hasForeignPullers } from '../workers/pullers.ts'
 import {
   type Deleted,
   keysOf,
+  LEASED,
   leasedGroups,
   recordRedelivery,
   unfinishedOffset
@@ -117,11 +124,40 @@ function movedJobs({ tables, queues }: Store, to: ConsumerOffset): PopAck[] {
   })
 }
 
+/** Returns the hook by which the offsets of workers show their unfinished jobs. */
+export function inFlightMessages(
+  broker: Pick<MetadataContext, 'store' | 'consumers'>
+): InFlightMessages {
+  const { store, consumers } = broker
+  return {
+    groups: LEASED,
+    unfinishedOffset: queue => unfinishedOffset(store, queue),
+    async commit(term, offset, commit) {
+      if (!leasedGroups.has(store.tables, offset.topic, offset.group)) return await commit()
+      // Workers commit no offsets, so this is an operator. While there are members, it may also be
+      // one that pulls and began after the unfinished jobs.
+      const skipsJobs = !consumers.find(offset.group)?.members.size
+      const move = () => commit().then(() => null)
+      await withRecordedMove(term, store, offset, [offset], move, skipsJobs)
+    },
+    locking: (term, group, topic) => leasedGroups.end(term, store.tables, topic, group),
+    async subscribed(term, group, topics, isPush) {
+      if (!hasForeignPullers(broker, group)) return
+      // A pull consumer that assigns its own queues names no topics.
+      for (const topic of isPush || topics.length > 0 ? topics : store.tables.topicsOf(group))
+        await endLeasing(term, store, { topic, group }, isPush)
+    },
+    encode: queue => OffsetsInFlight.encode({ ranges: store.tables.pops.ranges(queue) }),
+    has: group => store.tables.pops.usage.of(group) > 0,
+    orderedGroups: () => store.tables.groupsWithOrders()
+  }
+}
+
 /**
  * Records that consumers pull a topic that workers have leased. Unfinished jobs then move to the
  * retry topic. If the consumers do not read that, the group is rewound to the oldest of them.
  */
-export async function endLeasing(
+async function endLeasing(
   term: LeaderTerm,
   store: Store,
   { topic, group }: { readonly topic: string; readonly group: string },
@@ -137,18 +173,6 @@ export async function endLeasing(
       term.execute({ type: 'setOffsets', offsets }, { group }).then(() => null)
     )
   await leasedGroups.end(term, store.tables, topic, group)
-}
-
-/** Counts the messages that a move passes, for the metrics. */
-export function countSkipped(
-  { queues, counters }: Store,
-  reason: 'reset' | 'start',
-  topic: string,
-  { queueId, from, to }: OffsetMove
-): void {
-  const first = Math.max(from, queues.minOffset(topic, queueId))
-  const end = Math.min(to, queues.maxOffset(topic, queueId))
-  counters.withheld[reason] += Math.max(0, queues.count(topic, queueId, first, end))
 }
 
 /** Records the ranges that moves have skipped, and drops those that they have rewound. */

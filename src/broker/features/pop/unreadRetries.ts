@@ -11,11 +11,11 @@ import {
   type PopQueueRef,
   subjectIn
 } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import { storeOnce } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import { readsByPop } from '../assignment/index.ts'
+import type { DeliveryContext } from '../delivery/context.ts'
 import type { PopPolls } from '../delivery/polls.ts'
 import { nextOffsetOf, queuesOf } from '../delivery/remainingRetries.ts'
 import { FailedMessages } from '../failed/index.ts'
@@ -43,13 +43,13 @@ interface Move {
  *   and the group's offset is past it, so it must outlive retention.
  */
 export class UnreadRetries {
-  readonly #broker: ConsumeContext
+  readonly #broker: DeliveryContext
   readonly #term: LeaderTerm
   readonly #polls: PopPolls
   /** The groups whose retries are being moved to their POP retry topics. */
   readonly #moving = new Set<string>()
 
-  constructor(broker: ConsumeContext, term: LeaderTerm, polls: PopPolls) {
+  constructor(broker: DeliveryContext, term: LeaderTerm, polls: PopPolls) {
     this.#broker = broker
     this.#term = term
     this.#polls = polls

@@ -1,15 +1,16 @@
 import { getOrInsert } from '../../../platform/index.ts'
 import { getPhysicalOffset, getStoreTimestamp, retryTopic } from '../../../protocol/index.ts'
 import { hiddenReason, type PopCheckpoint, subjectIn } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { abortFailure, leasedGroups } from '../../metadata/groups/index.ts'
 import { isReplacedRetry } from '../deduplication/markers.ts'
+import type { DeliveryContext } from '../delivery/context.ts'
 import type { PopHolds } from '../delivery/holds.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import { otherRecipients, Reserved } from '../delivery/recipients.ts'
 import { fitsFailure, withFailures } from '../delivery/retryMessage.ts'
+import { abortFailure } from '../workers/abortedJobs.ts'
 import { type InFlight, positionOf } from './inFlight.ts'
+import { leasedGroups } from './leasedGroups.ts'
 import { asDelivered, markOf } from './poppedMessages.ts'
 import type { PopResult } from './popResult.ts'
 
@@ -30,7 +31,7 @@ interface Leased {
  * checkpoints, before all other jobs, so a retry copies nothing.
  */
 export class WaitingJobs {
-  readonly #broker: ConsumeContext
+  readonly #broker: DeliveryContext
   readonly #inFlight: InFlight
   readonly #polls: readonly PopHolds[]
   readonly #revive: (checkpoint: PopCheckpoint) => void
@@ -41,7 +42,7 @@ export class WaitingJobs {
 
   /** `revive` gets the jobs that cannot be leased as they are. It may `add` them again. */
   constructor(
-    broker: ConsumeContext,
+    broker: DeliveryContext,
     term: LeaderTerm,
     inFlight: InFlight,
     polls: readonly PopHolds[],

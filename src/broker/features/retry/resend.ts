@@ -19,13 +19,13 @@ import {
   retryTopic
 } from '../../../protocol/index.ts'
 import type { MessageInput, TopicSettings } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import { EarlierDeadLetters } from '../../core/earlierDeadLetters.ts'
 import type { Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { quotaResponse } from '../../core/metering.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
+import type { DeliveryContext } from '../delivery/context.ts'
 
 /** Space for what is added to the properties later: LMQ name, offset and receipt handle. */
 const ADDED_BYTES = 1_024
@@ -35,7 +35,7 @@ const DISPATCH_NAME = `${MessageProperty.INNER_MULTI_DISPATCH}\u0001`
  * RESEND_MESSAGE: stores a copy for a group that pops in order. The copy goes to the group's POP
  * retry topic, from which the group's delivery mode delivers it in order.
  */
-export const resendMessage: Handlers<ConsumeContext> = {
+export const resendMessage: Handlers<DeliveryContext> = {
   async RESEND_MESSAGE({ header, body }, caller, broker) {
     const { topic: name, group } = header
     const topic = broker.topics.find(name)
@@ -78,7 +78,7 @@ interface Copy {
   readonly lightQueue: string | undefined
 }
 
-async function storeCopy(copy: Copy, broker: ConsumeContext): Promise<void> {
+async function storeCopy(copy: Copy, broker: DeliveryContext): Promise<void> {
   const { topic, group, header, lightQueue } = copy
   const { term, storeHost, stats, store } = broker
   const { topicName } = topic
@@ -119,7 +119,7 @@ async function storeCopy(copy: Copy, broker: ConsumeContext): Promise<void> {
 /** Resolves to the queue of the original message; 0 if that message or queue no longer exists. */
 async function originalQueueOf(
   { topic, group, header }: Copy,
-  broker: ConsumeContext
+  broker: DeliveryContext
 ): Promise<number> {
   const originId = header.originId ?? ''
   const position = parseOffsetMessageId(originId)?.physicalOffset
@@ -138,7 +138,7 @@ async function ensureQueues(
   term: LeaderTerm,
   name: string,
   queues: number,
-  broker: ConsumeContext
+  broker: DeliveryContext
 ): Promise<void> {
   const present = await broker.topics.ensure(newTopic(name, queues))
   if (queues <= present.readQueueNums) return

@@ -1,6 +1,5 @@
 import { redeliveryNeeds, topicNeed } from '../../../access/index.ts'
 import { type MemoryReservation, pause, reasonOf } from '../../../platform/index.ts'
-import type { Sender } from '../../../protocol/index.ts'
 import {
   failureIn,
   isGroupTopic,
@@ -14,6 +13,7 @@ import {
   response,
   responseTo,
   retryTopic,
+  type Sender,
   type StoredMessage,
   SUB,
   TopicPerm,
@@ -21,18 +21,17 @@ import {
 } from '../../../protocol/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
 import { CLUSTER, StoreError, TOPIC_NAME_BYTES_MAX } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import { type Caller, clientOf } from '../../core/caller.ts'
 import { awaitsDeletion, deletedTopicOf } from '../../core/deletedTopics.ts'
 import type { Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import type { AccountUsage } from '../../core/metering.ts'
-import { quotaResponse, untilReadable } from '../../core/metering.ts'
+import { type AccountUsage, quotaResponse, untilReadable } from '../../core/metering.ts'
 import { withReservation } from '../../core/reserving.ts'
-import { abortFailure } from '../../metadata/groups/index.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import { messageRejection } from '../accounts/auth/index.ts'
+import type { DeliveryContext } from '../delivery/context.ts'
 import { earlierFailures, type Failed, FailedMessages, retryDelayLevel } from '../failed/index.ts'
+import { abortFailure } from '../workers/abortedJobs.ts'
 import { loadFailedMessage } from './failedMessage.ts'
 import { RepeatedRequests } from './repeatedRequests.ts'
 
@@ -61,7 +60,7 @@ interface SendBack extends Failed {
  * retries in place that the stored message does not count. Its declaration describes those for
  * workers.
  */
-export const consumerSendBack: Handlers<ConsumeContext> = {
+export const consumerSendBack: Handlers<DeliveryContext> = {
   CONSUMER_SEND_MSG_BACK: (request, caller, broker) =>
     withReservation(broker, caller, memory => sendBack(request, caller, broker, memory)).catch(
       (error: unknown) => {
@@ -77,7 +76,7 @@ export const consumerSendBack: Handlers<ConsumeContext> = {
 async function sendBack(
   request: RequestOf<'CONSUMER_SEND_MSG_BACK'>,
   caller: Caller,
-  broker: ConsumeContext,
+  broker: DeliveryContext,
   memory: MemoryReservation
 ): Promise<RemotingCommand> {
   const { header } = request
@@ -167,14 +166,14 @@ function isLastResort(back: SendBack): boolean {
  * Returns whether the message's RETRY_TOPIC can be trusted. Consumers receive the retry under that
  * topic, and any producer can set the property.
  */
-function keepsOrigin(message: StoredMessage, sender: Sender, { gate }: ConsumeContext): boolean {
+function keepsOrigin(message: StoredMessage, sender: Sender, { gate }: DeliveryContext): boolean {
   const origin = message.properties.get(MessageProperty.RETRY_TOPIC)
   if (!gate.isOn || origin === undefined) return true
   return isGroupTopic(message.topic) && gate.allows(sender, topicNeed(origin, SUB))
 }
 
 async function putBack(
-  broker: ConsumeContext,
+  broker: DeliveryContext,
   term: LeaderTerm,
   back: SendBack,
   isFirst: boolean
@@ -223,7 +222,7 @@ async function putBack(
 }
 
 /** Waits for an entry that timed out. Rejects with NotLeaderError if the term ends first. */
-async function untilApplied(term: LeaderTerm, { platform }: ConsumeContext): Promise<void> {
+async function untilApplied(term: LeaderTerm, { platform }: DeliveryContext): Promise<void> {
   for (;;) {
     try {
       return await term.barrier(CLUSTER)

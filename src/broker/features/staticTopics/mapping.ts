@@ -1,21 +1,13 @@
 import {
   fieldText,
   hasLogicalOffset,
-  isLogicalBrokerName,
-  type MessageQueue,
   type QueueMapping,
   type RemotingCommand,
   type Segment,
-  TopicQueueMappingDetail,
-  TopicQueueMappingInfo,
+  type TopicQueueMappingDetail,
   Version
 } from '../../../protocol/index.ts'
-import type { TopicSettings } from '../../../store/index.ts'
-
-/** A topic with logical queues. */
-export interface StaticTopic extends TopicSettings {
-  readonly mapping: QueueMapping
-}
+import type { StaticTopic, TopicSettings } from '../../../store/index.ts'
 
 /** Maximum number of logical queues of a topic. Each costs about 150 bytes of the log per move. */
 export const LOGICAL_QUEUES_MAX = 4_096
@@ -24,10 +16,6 @@ export const LOGICAL_QUEUES_MAX = 4_096
  * days add up.
  */
 export const SEGMENTS_MAX = 64
-
-export function isStatic(topic: TopicSettings): topic is StaticTopic {
-  return topic.mapping !== undefined
-}
 
 /**
  * Returns whether the request's queue ids and offsets are logical. Clients before 5.0 do not know
@@ -45,103 +33,6 @@ export function isLogical(
 /** Returns the segments of a logical queue, oldest first; empty if this group does not know it. */
 export function segmentsOf({ mapping }: StaticTopic, queueId: number): readonly Segment[] {
   return mapping.queues[queueId] ?? []
-}
-
-/**
- * Returns the segment that accepts the writes of a logical queue, as clients name it; null if they
- * name a physical queue, undefined for an unknown one.
- */
-export function writableSegmentOf(
-  topic: TopicSettings,
-  { brokerName, queueId }: MessageQueue
-): Segment | null | undefined {
-  if (!isStatic(topic) || !isLogicalBrokerName(brokerName)) return null
-  return segmentsOf(topic, queueId).at(-1)
-}
-
-/** A logical queue by one of its segments. */
-export interface Owner {
-  readonly queueId: number
-  readonly segment: Segment
-  /** The next segment; null if this one accepts the queue's writes. */
-  readonly next: Segment | null
-}
-
-const owners = new WeakMap<QueueMapping, ReadonlyMap<number, Owner>>()
-
-/** Returns the logical queues to which the physical queues of a group belong, by physical id. */
-export function ownersOf({ mapping }: StaticTopic, brokerName: string): ReadonlyMap<number, Owner> {
-  const known = owners.get(mapping)
-  if (known !== undefined) return known
-  const byPhysicalId = new Map<number, Owner>()
-  for (const [id, segments] of Object.entries(mapping.queues))
-    for (const [at, segment] of segments.entries())
-      if (segment.bname === brokerName)
-        byPhysicalId.set(segment.queueId, {
-          queueId: Number(id),
-          segment,
-          next: segments[at + 1] ?? null
-        })
-  owners.set(mapping, byPhysicalId)
-  return byPhysicalId
-}
-
-/**
- * Returns the logical queue of a message that was pending for a physical one. Tools remove empty
- * segments even if messages are pending for them; those go to another queue, always the same one.
- * Returns undefined if this group has none.
- */
-export function ownerOfWaiting(
-  topic: StaticTopic,
-  brokerName: string,
-  queueId: number
-): Owner | undefined {
-  const owners = ownersOf(topic, brokerName)
-  return owners.get(queueId) ?? [...owners.values()][queueId % owners.size]
-}
-
-/** Returns the number of physical queues that a group needs for its segments. */
-export function queuesUsed({ queues }: QueueMapping, brokerName: string): number {
-  const ids = Object.values(queues)
-    .flat()
-    .filter(({ bname }) => bname === brokerName)
-    .map(({ queueId }) => queueId)
-  return 1 + ids.reduce((max, id) => Math.max(max, id), -1)
-}
-
-/** Returns the entry for name servers: the logical queues whose writes this group accepts. */
-export function mappingInfoOf(
-  topic: string,
-  brokerName: string,
-  { scope, epoch, totalQueues, queues }: QueueMapping
-): TopicQueueMappingInfo {
-  const currIdMap = new Map<number, number>()
-  for (const [id, segments] of Object.entries(queues)) {
-    const last = segments.at(-1)
-    if (last?.bname === brokerName) currIdMap.set(Number(id), last.queueId)
-  }
-  return TopicQueueMappingInfo.of({
-    topic,
-    bname: brokerName,
-    scope,
-    epoch,
-    totalQueues,
-    currIdMap
-  })
-}
-
-export function mappingDetailOf(
-  topic: string,
-  brokerName: string,
-  mapping: QueueMapping
-): TopicQueueMappingDetail {
-  const hostedQueues = new Map(
-    Object.entries(mapping.queues).map(([id, segments]) => [Number(id), [...segments]])
-  )
-  return TopicQueueMappingDetail.of({
-    ...mappingInfoOf(topic, brokerName, mapping),
-    hostedQueues
-  })
 }
 
 /**

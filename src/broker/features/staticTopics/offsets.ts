@@ -13,10 +13,10 @@ import {
   segmentAt,
   segmentOffset,
   textsOf,
-  topicIn,
   typedRequest
 } from '../../../protocol/index.ts'
-import { type Caller, type Handle, type Handlers, wrapped } from '../../core/handler.ts'
+import type { StaticTopic } from '../../../store/index.ts'
+import type { Caller, HandlerResult } from '../../core/handler.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
 import {
   endOf,
@@ -25,7 +25,7 @@ import {
   type SegmentFields,
   unknownQueue
 } from '../forwarding/forward.ts'
-import { isLogical, type StaticTopic, segmentsOf } from './mapping.ts'
+import { segmentsOf } from './mapping.ts'
 
 /** A request about a logical queue that this group leads. */
 interface LogicalRequest<Request = RemotingCommand> {
@@ -46,20 +46,9 @@ type LogicalHandler<Request = RemotingCommand> = (
   request: LogicalRequest<Request>
 ) => Promise<RemotingCommand | null>
 
-/**
- * Adds static topics to handlers of requests for offsets. The handlers themselves know physical
- * queues only.
- */
-export function withStaticTopics(handlers: Handlers<MetadataContext>): Handlers<MetadataContext> {
-  return wrapped(handlers, handle => (request, caller, broker) => {
-    const topic = broker.topics.find(topicIn(request) ?? '')
-    if (!isLogical(topic, request)) return handle(request, caller, broker)
-    return handleLogically(handle, topic, request as OffsetRequest, caller, broker)
-  })
-}
-
-async function handleLogically(
-  handle: Handle<RemotingCommand, MetadataContext>,
+/** Handles a request for an offset of a logical queue. `handle` knows physical queues only. */
+export async function handleLogically(
+  handle: (request: RemotingCommand) => HandlerResult,
   topic: StaticTopic,
   request: OffsetRequest,
   caller: Caller,
@@ -79,7 +68,7 @@ async function handleLogically(
     if (segment.bname !== brokerName) return await querySegment(request, segment, fields, broker)
     const physical = { ...fields, queueId: segment.queueId, lo: false }
     const extFields = { ...request.extFields, ...textsOf(physical) }
-    return await handle(typedRequest(request.code, { ...request, extFields }), caller, broker)
+    return await handle(typedRequest(request.code, { ...request, extFields }))
   }
   const logicalHandler = logicalHandlers[requestName(request.code) as OffsetName] as LogicalHandler
   return await logicalHandler({ request, caller, broker, topic, segments, query })
@@ -204,4 +193,4 @@ const logicalHandlers = {
   UPDATE_CONSUMER_OFFSET: updateConsumerOffset
 }
 type OffsetName = keyof typeof logicalHandlers
-type OffsetRequest = RequestOf<OffsetName>
+export type OffsetRequest = RequestOf<OffsetName>

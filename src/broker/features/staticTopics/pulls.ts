@@ -18,11 +18,13 @@ import {
   textsOf,
   topicIn
 } from '../../../protocol/index.ts'
+import type { StaticTopic } from '../../../store/index.ts'
 import type { Caller } from '../../core/caller.ts'
+import type { ReadQueue } from '../../core/consumeHooks.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
 import { endOf, forwardToOwner, querySegment, unknownQueue } from '../forwarding/forward.ts'
-import { type StaticTopic, segmentsOf } from './mapping.ts'
-import { logicalResponse, type QueuePart } from './queuePart.ts'
+import { isLogical, segmentsOf } from './mapping.ts'
+import { logicalResponse, type SegmentPart } from './queuePart.ts'
 
 type Needs = Pick<
   MetadataContext,
@@ -35,30 +37,25 @@ type Needs = Pick<
  */
 const HOLD_MS_MAX = 1_000
 
-/** Reads a part that is in this group, as if the client had named the physical queue. */
-type ReadLocal = (header: PullHeader, caller: Caller, part: QueuePart) => void
-
 /** Pulls from logical queues: finds the segment, here or at another group. */
 export class StaticPulls {
   readonly #broker: Needs
-  readonly #readLocal: ReadLocal
 
-  constructor(broker: Needs, readLocal: ReadLocal) {
+  constructor(broker: Needs) {
     this.#broker = broker
-    this.#readLocal = readLocal
-  }
-
-  /** Returns whether the topic's queues have changed since the part was found. */
-  hasMoved(topic: string, { mapping }: QueuePart): boolean {
-    return this.#broker.topics.find(topic)?.mapping !== mapping
   }
 
   take(
     topic: StaticTopic,
     request: RemotingCommand,
     header: PullHeader,
-    caller: Caller
+    caller: Caller,
+    read: ReadQueue
   ): RemotingCommand | null | Promise<RemotingCommand | null> {
+    if (!isLogical(topic, request)) {
+      read(header, caller, null)
+      return null
+    }
     const { brokerName } = this.#broker.config.settings
     const segments = segmentsOf(topic, header.queueId)
     const last = segments.at(-1)
@@ -86,11 +83,15 @@ export class StaticPulls {
     else header.sysFlag &= ~PullSysFlag.commitOffset
     header.queueId = segment.queueId
     header.queueOffset = offset
-    this.#readLocal(header, caller, part)
+    read(header, caller, {
+      hasMoved: () => this.#broker.topics.find(topic.topicName)?.mapping !== topic.mapping,
+      clientOffset: physical => logicalOffset(segment, physical),
+      clientPositions: (positions, at) => logicalResponse(positions, part, at)
+    })
     return null
   }
 
-  #partAt(topic: StaticTopic, segments: readonly Segment[], offset: number): QueuePart | null {
+  #partAt(topic: StaticTopic, segments: readonly Segment[], offset: number): SegmentPart | null {
     const segment = segmentAt(segments, offset)
     if (segment === undefined) return null
     const next = segments[segments.indexOf(segment) + 1]
@@ -100,8 +101,7 @@ export class StaticPulls {
       segment,
       isFirst: segment === segments[0],
       nextOffset: next !== undefined && hasLogicalOffset(next) ? next.logicOffset : null,
-      endOffset: hasLogicalOffset(last) ? logicalOffset(last, end) : 0,
-      mapping: topic.mapping
+      endOffset: hasLogicalOffset(last) ? logicalOffset(last, end) : 0
     }
   }
 
@@ -117,7 +117,7 @@ export class StaticPulls {
       language
     }: PullHeader,
     { account, connection }: Caller,
-    part: QueuePart,
+    part: SegmentPart,
     offset: number
   ): Promise<RemotingCommand | null> {
     const holds = part.nextOffset === null && (sysFlag & PullSysFlag.suspend) !== 0

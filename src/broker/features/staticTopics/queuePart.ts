@@ -1,27 +1,14 @@
-import {
-  logicalOffset,
-  type QueueMapping,
-  ResponseCode,
-  type Segment
-} from '../../../protocol/index.ts'
+import { logicalOffset, ResponseCode, type Segment } from '../../../protocol/index.ts'
+import type { PullPositions } from '../../core/consumeHooks.ts'
 
 /** The segment of a logical queue that a pull reads. */
-export interface QueuePart {
+export interface SegmentPart {
   readonly segment: Segment
   readonly isFirst: boolean
   /** Logical offset of the next segment; null if this one may still grow. */
   readonly nextOffset: number | null
   /** Logical end of the queue as far as this group knows it. */
   readonly endOffset: number
-  readonly mapping: QueueMapping
-}
-
-/** The offsets in a pull's response. */
-interface Positions {
-  readonly code: number
-  readonly nextBeginOffset: number
-  readonly minOffset: number
-  readonly maxOffset: number
 }
 
 /**
@@ -30,10 +17,10 @@ interface Positions {
  * continue with the next one.
  */
 export function logicalResponse(
-  { code, nextBeginOffset, minOffset, maxOffset }: Positions,
-  { segment, isFirst, nextOffset, endOffset }: QueuePart,
+  { code, nextBeginOffset, minOffset, maxOffset }: PullPositions,
+  { segment, isFirst, nextOffset, endOffset }: SegmentPart,
   offset: number
-): Positions & { offsetDelta: number } {
+): PullPositions & { offsetDelta: number } {
   const positions = {
     minOffset: logicalOffset(segment, minOffset),
     maxOffset: Math.max(endOffset, logicalOffset(segment, maxOffset)),

@@ -4,22 +4,55 @@ import {
   type QueueTable,
   type RemotingCommand,
   RequestCode,
+  ResetOffsetBody,
   ResponseCode,
   requestOf,
-  responseHeader
+  response,
+  responseHeader,
+  Version
 } from '../../../protocol/index.ts'
+import type { StaticTopic } from '../../../store/index.ts'
+import type { AdminContext } from '../../admin/context.ts'
+import { byTime, type Target } from '../../admin/requests/offsets.ts'
+import { success } from '../../admin/requests/rejections.ts'
 import { type Caller, handlersOf } from '../../core/handler.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
 import { offsetHandlers } from '../../metadata/offsets/index.ts'
-import { type StaticTopic, withStaticTopics } from './index.ts'
+import { notifyMembers } from '../delivery/pullMode.ts'
 
-const handlers = withStaticTopics(offsetHandlers)
+/**
+ * Resets a group in the logical queues of a static topic, at its members or in the log. A group
+ * that pops reads the physical queues, and is reset in those.
+ */
+export async function resetStatic(
+  topic: StaticTopic,
+  reset: Target,
+  caller: Caller,
+  broker: AdminContext
+): Promise<RemotingCommand> {
+  const { group, timestamp } = reset
+  if (broker.groups.find(group) === undefined)
+    return response(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group ${group} does not exist`)
+  const table = await logicalOffsetsByTime(topic, timestamp, caller, broker)
+  const members = [...(broker.consumers.find(group)?.members.values() ?? [])]
+  const popMode = broker.modes.all.find(mode => mode.serves(topic.topicName, group))
+  if (popMode !== undefined) {
+    const offsets = await byTime(reset, -1, Version.V5_0_0, broker)
+    if (!Array.isArray(offsets)) return offsets
+    const how = { isOfOneQueue: false, isAtBroker: false, toolSetsOffsets: false }
+    const rejection = await popMode.reset({ ...reset, ...how, offsets })
+    if (rejection !== null) return rejection
+  }
+  if (members.length > 0) notifyMembers({ ...reset, offsets: table }, members, broker)
+  else if (popMode === undefined) await storeLogicalOffsets(group, table, caller, broker)
+  return success(ResetOffsetBody.encode({ offsetTable: table }))
+}
 
 /**
  * Returns the offsets to which a group is reset in the logical queues that this group leads.
  * `timestamp` is in ms, -1 for the end.
  */
-export async function logicalOffsetsByTime(
+async function logicalOffsetsByTime(
   { topicName: topic, mapping }: StaticTopic,
   timestamp: number,
   caller: Caller,
@@ -44,7 +77,7 @@ export async function logicalOffsetsByTime(
 }
 
 /** Stores offsets of logical queues. */
-export async function storeLogicalOffsets(
+async function storeLogicalOffsets(
   group: string,
   table: QueueTable<number>,
   caller: Caller,
@@ -61,7 +94,7 @@ async function invoke(
   caller: Caller,
   broker: MetadataContext
 ): Promise<RemotingCommand> {
-  const handler = handlersOf(handlers, broker).find(({ code }) => code === request.code)!
+  const handler = handlersOf(offsetHandlers, broker).find(({ code }) => code === request.code)!
   const response = await handler.handle(request, caller, broker)
   if (response?.code === ResponseCode.SUCCESS) return response
   const queueId = fieldText(request, 'queueId')

@@ -1,15 +1,17 @@
 import {
   hasLogicalOffset,
   logicalOffset,
+  ownersOf,
   type RemotingCommand,
   RequestCode,
   type Segment,
   typedRequest,
   withFields
 } from '../../../protocol/index.ts'
+import type { StaticTopic } from '../../../store/index.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
 import { type ForwardContext, forwardToOwner, unknownQueue } from '../forwarding/forward.ts'
-import { isLogical, ownersOf, type StaticTopic, segmentsOf } from './mapping.ts'
+import { isLogical, segmentsOf } from './mapping.ts'
 
 /** The logical queue to which a message is sent, for the response to its producer. */
 export interface SentTo {

@@ -8,7 +8,7 @@ import {
   topicSettingsOf
 } from '../../admin/requests/topicSettings.ts'
 import type { Handlers } from '../../core/handler.ts'
-import { mappingProblem, mergedMapping } from './index.ts'
+import { mappingProblem, mergedMapping } from './mapping.ts'
 
 /**
  * UPDATE_AND_CREATE_STATIC_TOPIC (513, 5.0): creates a topic with logical queues, or moves them.

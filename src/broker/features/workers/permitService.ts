@@ -13,15 +13,15 @@ import {
   WORKER_BATCH_MAX
 } from '../../../protocol/index.ts'
 import { QuotaUsage } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import type { Caller, HandlerResult, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import { shortName } from '../../core/shortName.ts'
+import type { DeliveryContext } from '../delivery/context.ts'
 import { RateLimiter, SLACK_MS } from './rateLimiter.ts'
 import { tenantOf } from './team.ts'
 
-type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'term' | 'groups' | 'limits' | 'gate'>
+type Needs = Pick<DeliveryContext, 'platform' | 'store' | 'term' | 'groups' | 'limits' | 'gate'>
 
 /**
  * Maximum number of rate-limited keys and waiting requests. One group may use a third, one tenant
@@ -92,7 +92,7 @@ export class PermitService {
     term.onEnd(() => this.#sweep(Number.POSITIVE_INFINITY))
   }
 
-  handlers(): Handlers<ConsumeContext> {
+  handlers(): Handlers<DeliveryContext> {
     return {
       TAKE_PERMITS: {
         heldMs: () => SWEEP_MS,

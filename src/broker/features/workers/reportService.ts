@@ -14,14 +14,14 @@ import {
   WORKER_BATCH_MAX
 } from '../../../protocol/index.ts'
 import { QuotaUsage } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Caller, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { shortName } from '../../core/shortName.ts'
+import type { DeliveryContext } from '../delivery/context.ts'
 import { tenantOf } from './team.ts'
 
-type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'groups' | 'gate'>
+type Needs = Pick<DeliveryContext, 'platform' | 'store' | 'groups' | 'gate'>
 
 /** Characters of all reports for each byte of the share `state`. */
 const CHARACTERS_PER_BYTE = 1 / 16
@@ -81,7 +81,7 @@ export class ReportService {
     term.onEnd(() => this.#removeExpired(Number.POSITIVE_INFINITY))
   }
 
-  handlers(): Handlers<ConsumeContext> {
+  handlers(): Handlers<DeliveryContext> {
     return {
       PUT_REPORTS: (request, caller) => this.#put(request, caller),
       GET_REPORTS: (request, caller) => this.#get(request, caller)

@@ -8,16 +8,16 @@ import {
   WORKER_BATCH_MAX
 } from '../../../protocol/index.ts'
 import { FLAG_VALUES, mandatory, QuotaUsage, ValueMap } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
 import type { Caller, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import { quotaResponse } from '../../core/metering.ts'
 import { shortName } from '../../core/shortName.ts'
+import type { DeliveryContext } from '../delivery/context.ts'
 import { tenantOf } from './team.ts'
 
 type Needs = Pick<
-  ConsumeContext,
+  DeliveryContext,
   'platform' | 'store' | 'term' | 'groups' | 'limits' | 'gate' | 'quotas'
 >
 
@@ -90,7 +90,7 @@ export class SlotService {
     })
   }
 
-  handlers(): Handlers<ConsumeContext> {
+  handlers(): Handlers<DeliveryContext> {
     return {
       TAKE_SLOTS: {
         heldMs: () => SWEEP_MS,

@@ -1,8 +1,7 @@
 import { ResponseCode, response } from '../../../protocol/index.ts'
 import type { Handlers } from '../../core/handler.ts'
-import { FilterSyntaxError, SQL92 } from '../../features/sqlFilter/index.ts'
 import type { MetadataContext } from '../context.ts'
-import { isTagType } from './subscription.ts'
+import { isTagType, notSupported } from './subscription.ts'
 
 /**
  * CHECK_CLIENT_CONFIG (46): sent before a consumer with a filter other than tags starts. Responds
@@ -13,19 +12,17 @@ export const checkClientConfig: Handlers<MetadataContext> = {
   CHECK_CLIENT_CONFIG(request, _caller, broker) {
     const { expressionType, subString } = request.decodeBody().subscriptionData
     if (isTagType(expressionType)) return response(ResponseCode.SUCCESS)
-    if (!broker.config.values.enablePropertyFilter)
-      return response(
-        ResponseCode.SYSTEM_ERROR,
-        `The broker does not support consumer to filter message by ${expressionType}`
-      )
+    const type = broker.consumeHooks.expressionType
+    if (type === undefined || !broker.config.values.enablePropertyFilter)
+      return notSupported(expressionType)
     // RocketMQ has no message for this.
-    if (expressionType !== SQL92)
+    if (expressionType !== type.name)
       return response(
         ResponseCode.SUBSCRIPTION_PARSE_FAILED,
-        `no filter of the type "${expressionType}": TAG or ${SQL92}`
+        `no filter of the type "${expressionType}": TAG or ${type.name}`
       )
-    const filter = broker.filters.compile(subString)
-    return filter instanceof FilterSyntaxError
+    const filter = type.compile(subString)
+    return filter instanceof Error
       ? response(ResponseCode.SUBSCRIPTION_PARSE_FAILED, filter.message)
       : response(ResponseCode.SUCCESS)
   }

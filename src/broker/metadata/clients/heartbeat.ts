@@ -8,11 +8,10 @@ import {
   subscriptionVersionMs
 } from '../../../protocol/index.ts'
 import { clientOf } from '../../core/caller.ts'
+import type { ExpressionType } from '../../core/consumeHooks.ts'
 import type { Caller, Handlers } from '../../core/handler.ts'
-import { type FilterCache, SQL92, SqlFilter } from '../../features/sqlFilter/index.ts'
-import { hasForeignPullers } from '../../features/workers/pullers.ts'
 import type { MetadataContext } from '../context.ts'
-import { endLeasing } from '../groups/index.ts'
+import { inFlightOf } from '../offsets/inFlight.ts'
 import { LimitReachedError } from '../topics/index.ts'
 import { idRejection, ownerElsewhere } from './clientIds.ts'
 import { isOwnClient, nameCharactersMax, type Registrant } from './clientInfo.ts'
@@ -139,7 +138,7 @@ function registerConsumer(
       messageModel: consumer.messageModel,
       consumeFromWhere: consumer.consumeFromWhere,
       subscriptions: consumer.subscriptionDataSet.map(data =>
-        subscriptionOf(data, client, broker.filters)
+        subscriptionOf(data, client, broker.consumeHooks.expressionType)
       )
     },
     client,
@@ -154,7 +153,7 @@ function registerConsumer(
 function subscriptionOf(
   data: SubscriptionData,
   { language }: Registrant,
-  filters: FilterCache
+  type: ExpressionType | undefined
 ): Subscription {
   const kept = {
     topic: data.topic,
@@ -165,8 +164,8 @@ function subscriptionOf(
   }
   if (data.classFilterMode) return { ...kept, tags: data.tagsSet, codes: null, filter: null }
   if (!isTagType(data.expressionType)) {
-    const filter = data.expressionType === SQL92 ? filters.compile(data.subString) : null
-    return { ...kept, tags: [], codes: null, filter: filter instanceof SqlFilter ? filter : null }
+    const filter = data.expressionType === type?.name ? type.compile(data.subString) : null
+    return { ...kept, tags: [], codes: null, filter: filter instanceof Error ? null : filter }
   }
   try {
     return tagSubscription(data.topic, data.subString, kept.version)
@@ -188,12 +187,8 @@ async function createGroup(consumer: ConsumerData, broker: MetadataContext): Pro
     if (consumer.messageModel === 'CLUSTERING') {
       const topics = consumer.subscriptionDataSet.map(({ topic }) => topic)
       await broker.groups.preSubscriber.record(term, name, topics)
-      const readsRetries = consumer.consumeType !== 'CONSUME_ACTIVELY'
-      // A pull consumer that assigns its own queues names no topics.
-      const read = readsRetries || topics.length > 0 ? topics : broker.store.tables.topicsOf(name)
-      if (hasForeignPullers(broker, name))
-        for (const topic of read)
-          await endLeasing(term, broker.store, { topic, group: name }, readsRetries)
+      const isPush = consumer.consumeType !== 'CONSUME_ACTIVELY'
+      await inFlightOf(broker)?.subscribed(term, name, topics, isPush)
     }
     // Tools find a group by the route of its retry topic as soon as its first member runs.
     await broker.topics.ensureRetry(name, Math.max(1, group.retryQueueNums), consumer.unitMode)

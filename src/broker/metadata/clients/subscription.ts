@@ -1,5 +1,5 @@
-import { javaHash } from '../../../protocol/index.ts'
-import type { SqlFilter } from '../../features/sqlFilter/index.ts'
+import { javaHash, type RemotingCommand, ResponseCode, response } from '../../../protocol/index.ts'
+import type { ExpressionFilter } from '../../core/consumeHooks.ts'
 
 /** A group's subscription to one topic, parsed once so that a pull only compares numbers. */
 export interface Subscription {
@@ -13,11 +13,8 @@ export interface Subscription {
   readonly tags: readonly string[]
   /** Hashes of accepted tags; null if all messages pass. The client drops collisions. */
   readonly codes: ReadonlySet<number> | null
-  /**
-   * Compiled SQL92 expression. With that type, null means that it does not compile, and pulls get
-   * 27.
-   */
-  readonly filter: SqlFilter | null
+  /** An expression other than tags. For such a type, null means that it does not compile. */
+  readonly filter: ExpressionFilter | null
   readonly classFilterMode: boolean
 }
 
@@ -67,4 +64,18 @@ export function tagSubscription(
   if (distinct.size === 0) throw new SubscriptionSyntaxError(expression)
   const tags = [...distinct]
   return { ...base, expression, tags, codes: new Set(tags.map(javaHash)) }
+}
+
+export function parseFailed(): RemotingCommand {
+  return response(
+    ResponseCode.SUBSCRIPTION_PARSE_FAILED,
+    "parse the consumer's subscription failed"
+  )
+}
+
+export function notSupported(expressionType: string): RemotingCommand {
+  return response(
+    ResponseCode.SYSTEM_ERROR,
+    `The broker does not support consumer to filter message by ${expressionType}`
+  )
 }

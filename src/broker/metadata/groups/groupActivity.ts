@@ -1,10 +1,9 @@
 import { getOrInsert } from '../../../platform/index.ts'
 import { isLightQueue, poppedTopicOf, retryTopic } from '../../../protocol/index.ts'
-import { CLUSTER, isApplied, NUMBER_VALUES, ValueMap } from '../../../store/index.ts'
+import { CLUSTER, isApplied, liteParentOf, NUMBER_VALUES, ValueMap } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import { Yielder } from '../../core/largeResponses.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { liteParentOf } from '../../features/lite/liteReads.ts'
 import type { ConsumerTable } from '../clients/consumers.ts'
 import { isPreSubscribed, preSubscriptions } from './awaitedTopics.ts'
 

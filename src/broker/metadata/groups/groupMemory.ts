@@ -2,8 +2,8 @@ import { groupOfLock } from '../../../protocol/index.ts'
 import {
   bytesOfLock,
   bytesOfOffsets,
+  type GroupQueue,
   offsetsKey,
-  type PopQueueRef,
   type QueueRef,
   type QuotaUsageView
 } from '../../../store/index.ts'
@@ -19,16 +19,17 @@ type Needs = Pick<CoreContext, 'platform' | 'store' | 'term' | 'limits'>
 const RETRY_MS = 200
 
 /**
- * Admits a group's first offset, lock or ordered batch in a queue. Later ones replace that. Clients
+ * Admits a group's first offset or lock in a queue. Later ones replace that. Clients
  * hide a rejection from their application, so a rejected group then starts at the oldest message
  * wherever it has no offset.
  */
 export class GroupMemory {
   readonly marks: OffsetMarks
+  /** Returns the memory of offsets in other tables, which counts against the same limit. */
+  otherOffsetBytes = (): number => 0
   readonly #broker: Needs
   readonly #offsets: FairLimit
   readonly #locks: FairLimit
-  readonly #orders: FairLimit
   /** Stored groups whose commit was rejected, and that lack the mark which 0.4.0 reads. */
   readonly #unmarkedGroups = new Set<string>()
   /** The term that is writing marks, or waits to retry that. */
@@ -48,10 +49,9 @@ export class GroupMemory {
     this.#offsets = limitOf(
       'offsets',
       () => store.tables.offsetBytes,
-      () => store.tables.light.offsetBytes
+      () => this.otherOffsetBytes()
     )
     this.#locks = limitOf('queue locks', () => store.tables.lockBytes)
-    this.#orders = limitOf('ordered batches', () => store.tables.orderBytes)
   }
 
   /** Returns whether the group has offsets in the topic, or may get them in so many queues. */
@@ -65,7 +65,7 @@ export class GroupMemory {
   }
 
   /** Returns whether the group has an offset in the queue, or may commit one. */
-  admitsOffset(queue: PopQueueRef): boolean {
+  admitsOffset(queue: GroupQueue): boolean {
     if (this.#fitsOffset(queue)) return true
     const { store } = this.#broker
     const { group, topic } = queue
@@ -76,7 +76,7 @@ export class GroupMemory {
   }
 
   /** Returns whether the log may lack the mark of a rejected commit. Writes nothing. */
-  mayLackMark(queue: PopQueueRef): boolean {
+  mayLackMark(queue: GroupQueue): boolean {
     return this.marks.isPending(offsetsKey(queue.topic, queue.group)) || !this.#fitsOffset(queue)
   }
 
@@ -88,7 +88,8 @@ export class GroupMemory {
       if (topics.has(topic) && !offsets.has(offsetsKey(topic, group))) this.#mark(group, topic)
   }
 
-  #markUnlessBegun({ group, topic, queueId }: PopQueueRef): void {
+  /** Marks a queue's topic after a rejection, unless the group has an offset in the queue. */
+  markUnlessBegun({ group, topic, queueId }: GroupQueue): void {
     if (this.#broker.store.tables.consumerOffset(group, topic, queueId) < 0)
       this.#mark(group, topic)
   }
@@ -120,12 +121,12 @@ export class GroupMemory {
     }
   }
 
-  #fitsOffset({ group, topic, queueId }: PopQueueRef): boolean {
+  #fitsOffset({ group, topic, queueId }: GroupQueue): boolean {
     const { store, term } = this.#broker
     return (
+      store.tables.consumerOffset(group, topic, queueId) >= 0 ||
       this.#offsets.isAmple ||
       !term.isActive ||
-      store.tables.consumerOffset(group, topic, queueId) >= 0 ||
       this.#admitsOffsets(group, bytesOfOffsets(offsetsKey(topic, group), 1))
     )
   }
@@ -139,15 +140,6 @@ export class GroupMemory {
     const hasReserve =
       store.tables.groups.has(group) && total <= platform.memory.shares.state.limitBytes
     return (hasReserve || total <= limit.max) && limit.admits(group, bytes)
-  }
-
-  /** Returns whether the group has an ordered batch in the queue, or may get one. */
-  admitsOrder(queue: PopQueueRef): boolean {
-    const limit = this.#orders
-    if (limit.isAmple || this.#broker.store.tables.popOrder(queue) !== undefined) return true
-    if (limit.admits(queue.group)) return true
-    this.#markUnlessBegun(queue)
-    return false
   }
 
   /** Runs `lock` for the queues that are locked already, and for as many others as fit. */
@@ -173,7 +165,7 @@ export class GroupMemory {
       const more = sizes[at]!
       if (more === 0) return true
       isFull ||= !fitsAll && !this.#locks.admitsAll(group, bytes + more)
-      if (isFull) this.#markUnlessBegun({ ...queue, group: groupOfLock(group).group })
+      if (isFull) this.markUnlessBegun({ ...queue, group: groupOfLock(group).group })
       else bytes += more
       return !isFull
     })

@@ -23,7 +23,10 @@ import { GroupActivity } from './groupActivity.ts'
 import { GroupMemory } from './groupMemory.ts'
 import { isDefault, newGroup, UnusedGroups } from './unusedGroups.ts'
 
-type Needs = Pick<CoreContext, 'platform' | 'store' | 'term' | 'config' | 'logger' | 'limits'>
+type Needs = Pick<
+  CoreContext,
+  'platform' | 'store' | 'term' | 'config' | 'logger' | 'limits' | 'consumeHooks'
+>
 
 /** Pause after a search that found no unused group, ms. */
 const RESCAN_MS = 5_000
@@ -78,7 +81,7 @@ export class GroupService {
     this.#store = broker.store
     this.#audited = o.audited
     const isNeeded = (group: string): boolean => o.hasClients(group) || !this.mayBeCreated(group)
-    this.#unused = new UnusedGroups(broker.store, isNeeded)
+    this.#unused = new UnusedGroups(broker.store, broker.consumeHooks, isNeeded)
   }
 
   /** See `GroupActivity.record`. Does nothing on a follower. */

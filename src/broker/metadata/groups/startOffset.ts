@@ -1,4 +1,4 @@
-import { FLAG_VALUES, type PopQueueRef, type Store, ValueMap } from '../../../store/index.ts'
+import { FLAG_VALUES, type QueueRef, type Store, ValueMap } from '../../../store/index.ts'
 import { hasUnrecordedSubscriptions, isPreSubscribed } from './awaitedTopics.ts'
 import { hadExpiredOffsets } from './expiredOffsets.ts'
 
@@ -23,8 +23,20 @@ export function precedesTopic(store: Store, group: string, topic: string): boole
 /** Resolves to whether the queue still has its first unexpired message, and has it in memory. */
 export async function isHeadInMemory(
   { queues, lookups }: Store,
-  { topic, queueId }: Omit<PopQueueRef, 'group'>
+  { topic, queueId }: QueueRef
 ): Promise<boolean> {
   if (!queues.isUntrimmed(topic, queueId)) return false
   return !(await lookups.isInDisk(topic, queueId, queues.minOffset(topic, queueId)))
+}
+
+/** Counts the messages that a move passes, for the metrics. */
+export function countSkipped(
+  { queues, counters }: Store,
+  reason: 'reset' | 'start',
+  topic: string,
+  { queueId, from, to }: Record<'queueId' | 'from' | 'to', number>
+): void {
+  const first = Math.max(from, queues.minOffset(topic, queueId))
+  const end = Math.min(to, queues.maxOffset(topic, queueId))
+  counters.withheld[reason] += Math.max(0, queues.count(topic, queueId, first, end))
 }

@@ -1,5 +1,6 @@
 import { isSystemGroup, retryTopic } from '../../../protocol/index.ts'
 import type { GroupSettings, Store } from '../../../store/index.ts'
+import type { ConsumeHooks } from '../../core/consumeHooks.ts'
 import type { Yielder } from '../../core/largeResponses.ts'
 
 /** Maximum number of groups removed at a time. */
@@ -41,13 +42,15 @@ export function isDefault(group: string, settings: GroupSettings | undefined): b
  */
 export class UnusedGroups {
   readonly #store: Store
+  readonly #hooks: ConsumeHooks
   readonly #isNeeded: (group: string) => boolean
 
   /**
    * `isNeeded` returns whether the group has a member or a request, or would not be created again.
    */
-  constructor(store: Store, isNeeded: (group: string) => boolean) {
+  constructor(store: Store, hooks: ConsumeHooks, isNeeded: (group: string) => boolean) {
     this.#store = store
+    this.#hooks = hooks
     this.#isNeeded = isNeeded
   }
 
@@ -75,9 +78,9 @@ export class UnusedGroups {
       return { groups: this.#batchOf(withoutOffsets), cleanOffsets: false }
     if (offsets.size >= OFFSETS_PER_GROUP * groupsMax)
       return { groups: await this.#outdated(yielder), cleanOffsets: true }
-    const ordering = this.#store.tables.groupsWithOrders()
+    const ordering = this.#hooks.inFlightMessages?.orderedGroups()
     return {
-      groups: this.#batchOf(withOffsets.filter(name => !ordering.has(name))),
+      groups: this.#batchOf(withOffsets.filter(name => !ordering?.has(name))),
       cleanOffsets: false
     }
   }
@@ -121,7 +124,7 @@ export class UnusedGroups {
       settings !== undefined &&
       !isSystemGroup(group) &&
       !this.#isNeeded(group) &&
-      tables.pops.usage.of(group) === 0 &&
+      !this.#hooks.inFlightMessages?.has(group) &&
       !tables.hasLocks(group, this.#store.raft.timeMs()) &&
       isDefault(group, settings)
     )

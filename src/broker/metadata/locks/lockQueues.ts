@@ -10,16 +10,16 @@ import {
   ResponseCode,
   requestOf,
   response,
-  responseTo
+  responseTo,
+  writableSegmentOf
 } from '../../../protocol/index.ts'
 import type { QueueRef } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { writableSegmentOf } from '../../features/staticTopics/index.ts'
 import { idRejection } from '../clients/index.ts'
 import type { MetadataContext } from '../context.ts'
-import { leasedGroups } from '../groups/index.ts'
+import { inFlightOf } from '../offsets/inFlight.ts'
 import { queueCount } from '../topics/index.ts'
 import { PendingUnlocks } from './pendingUnlocks.ts'
 
@@ -132,7 +132,7 @@ async function commitLocks(
   const onlyFromMembers = isHandover && broker.actingLocks === null
   if (broker.actingLocks === null)
     for (const topic of new Set(queuesOf(body, broker).map(queue => queue.topic)))
-      await leasedGroups.end(term, broker.store.tables, topic, group)
+      await inFlightOf(broker)?.locking(term, group, topic)
   if (onlyFromMembers) await unlockDeparted(term, body, group, broker)
   const requested = requestedOf(body, broker)
   const granted = new Set((await lock(term, body, broker)).map(keyOf))

@@ -6,6 +6,7 @@ import {
   type Gap,
   getQueueOffset,
   getTotalSize,
+  isCompacted,
   isLightQueue,
   NO_GAPS,
   OWN_LANGUAGE,
@@ -25,7 +26,7 @@ export function aliasGaps({ tables, queues }: Store, topic: string, queueId: num
   // These kinds are not numbered by the consecutive offsets of their messages.
   const settings = tables.topics.get(topic)
   if (settings?.mapping !== undefined) return NO_GAPS
-  if (isLightQueue(topic) || tables.compacted.has(topic)) return NO_GAPS
+  if (isLightQueue(topic) || isCompacted(settings?.attributes)) return NO_GAPS
   const byEpoch = ([from, to]: Gap): Gap[] => {
     const start = epochs.startOf(to - 1)
     return start > from ? [...byEpoch([from, start]), [start, to]] : [[from, to]]

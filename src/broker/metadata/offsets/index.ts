@@ -1,4 +1,5 @@
-import type { Handlers } from '../../core/handler.ts'
+import { topicIn } from '../../../protocol/index.ts'
+import { type Handlers, wrapped } from '../../core/handler.ts'
 import type { MetadataContext } from '../context.ts'
 import { queryConsumerOffset } from './queryConsumerOffset.ts'
 import { getEarliestStoreTime, getMaxOffset, getMinOffset, searchOffset } from './queueOffsets.ts'
@@ -9,10 +10,11 @@ export { CommitOrder } from './commitOrder.ts'
 export { epochName, hasForked, offsetAfter, retainedForkOffset, unitsBefore } from './forks.ts'
 export { OffsetService } from './offsetService.ts'
 export { PendingResets } from './pendingResets.ts'
-export { PullNumbering } from './pullGaps.ts'
+export type { PullNumbering } from './pullGaps.ts'
 export { PullOffsets } from './pullOffsets.ts'
+export { offsetWithoutLeader } from './queryConsumerOffset.ts'
 
-export const offsetHandlers: Handlers<MetadataContext> = {
+const queueHandlers: Handlers<MetadataContext> = {
   ...queryConsumerOffset,
   ...updateConsumerOffset,
   ...searchOffset,
@@ -20,4 +22,10 @@ export const offsetHandlers: Handlers<MetadataContext> = {
   ...getMinOffset,
   ...getEarliestStoreTime
 }
-export { offsetWithoutLeader } from './queryConsumerOffset.ts'
+
+/** Requests that read or commit an offset. A topic's stage comes first. */
+export const offsetHandlers = wrapped(queueHandlers, handle => (request, caller, broker) => {
+  const stages = broker.consumeHooks.stagesOf(broker.topics.find(topicIn(request) ?? ''))
+  if (stages?.offset === undefined) return handle(request, caller, broker)
+  return stages.offset(request, caller, each => handle(each, caller, broker))
+})

@@ -2,16 +2,19 @@ import { GATEWAY_GROUP } from '../../../protocol/index.ts'
 import { KeptSendBacks } from '../../../remoting/index.ts'
 import type { ConsumerOffset, Store } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
-import { unfinishedOffset } from '../../features/pop/leasedGroups.ts'
 import type { ConsumerTable } from '../clients/consumers.ts'
 import type { GroupService } from '../groups/index.ts'
 import { LimitReachedError } from '../topics/index.ts'
 import type { CommitOrder } from './commitOrder.ts'
+import { visibleOffset } from './inFlight.ts'
 import { MovedReaders } from './movedReaders.ts'
 import { isToolGroup } from './pullGaps.ts'
 import { Seekers } from './seekers.ts'
 
-type Needs = Pick<CoreContext, 'store' | 'term' | 'config' | 'platform' | 'logger'> & {
+type Needs = Pick<
+  CoreContext,
+  'store' | 'term' | 'config' | 'platform' | 'logger' | 'consumeHooks'
+> & {
   readonly consumers: ConsumerTable
   readonly groups: GroupService
 }
@@ -114,7 +117,7 @@ export class OffsetService {
   known(group: string, topic: string, queueId: number): number {
     return this.#buffered?.lacksMaster === true
       ? this.#buffered.find(group, topic, queueId)
-      : unfinishedOffset(this.#store, { group, topic, queueId })
+      : visibleOffset(this.#broker, { group, topic, queueId })
   }
 
   /**
@@ -156,6 +159,7 @@ export class OffsetService {
   resolve(commit: ConsumerOffset): ConsumerOffset {
     const { queues } = this.#store
     const { topic, queueId, offset } = commit
+    if (queues.isOrdinary(offset)) return commit
     const next = this.fallback(commit) ?? queues.resolve(topic, queueId, offset)
     // The start of a gap is a position like any other: the one after the message before it.
     const isValid = next >= offset && !queues.isUnassigned(topic, queueId, offset)

@@ -1,5 +1,5 @@
 import { reasonOf } from '../../../platform/index.ts'
-import { NUMBER_VALUES, ValueMap } from '../../../store/index.ts'
+import { type GroupQueue, NUMBER_VALUES, ValueMap } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 
@@ -32,10 +32,11 @@ export class PendingResets {
     return offset === undefined || this.#ending.has(key) ? null : offset
   }
 
-  /** Returns whether a reset is pending. Unlike `find`, it also works on a follower. */
-  isPending(group: string, topic: string, queueId: number): boolean {
-    const { tables } = this.#broker.store
-    return RESETS.size(tables) > 0 && RESETS.has(tables, keyOf(group, topic, queueId))
+  /** Returns whether this follower must leave a pull to the leader, which announces its reset. */
+  awaitsLeader({ group, topic, queueId }: GroupQueue): boolean {
+    const { store, term } = this.#broker
+    if (term.isActive || store.raft.leaderId === null) return false
+    return RESETS.size(store.tables) > 0 && RESETS.has(store.tables, keyOf(group, topic, queueId))
   }
 
   /**

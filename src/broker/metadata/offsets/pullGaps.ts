@@ -12,13 +12,13 @@ import type { ConsumerTable } from '../clients/consumers.ts'
 import { aliasGaps } from './aliases.ts'
 
 /** The state of one pull's translation. */
-export class PullNumbering {
+export interface PullNumbering {
   /** Whether the client's offset is an alias (R-F7). */
-  isAliased: boolean = false
+  isAliased: boolean
   /** `QueueGaps.passedEnd` of the client's offset. */
-  passedGapEnd = 0
+  passedGapEnd: number
   /** First offset of the epoch in which the leader has checked its offset; -1 before. */
-  checkedEpoch = -1
+  checkedEpoch: number
 }
 
 /** The part of a pull that decides how its offsets are translated. */

@@ -74,12 +74,12 @@ export class PullOffsets {
   }
 
   /**
-   * Rewrites the head of a response. Returns a copy of the messages with the client's offsets; null
-   * if they are those of the store. `result` is null for a redirect.
+   * Rewrites the head of a response after a fork. Returns a copy of the messages with the client's
+   * offsets; null if they are those of the store. `result` is null for a redirect.
    */
   toClient(pull: QueuePull, head: Bounds, result: PullResult | null): Buffer | null {
     const { store } = this.#broker
-    if (hasForked(store)) hideGaps(head, pull, store)
+    hideGaps(head, pull, store)
     if (result === null || result.bytes === 0) return null
     const shown = messageOffsets(pull, store)
     return shown && renumbered(result.chunks, shown)

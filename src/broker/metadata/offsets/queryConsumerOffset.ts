@@ -1,8 +1,8 @@
 import { reasonOf } from '../../../platform/index.ts'
 import {
   fieldText,
+  isCompacted,
   LanguageCode,
-  OffsetsInFlight,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
@@ -12,8 +12,9 @@ import {
 import { NotLeaderError } from '../../../raft/index.ts'
 import type { Handlers } from '../../core/handler.ts'
 import type { MetadataContext } from '../context.ts'
-import { countSkipped, isHeadInMemory, precedesTopic, unfinishedOffset } from '../groups/index.ts'
+import { countSkipped, isHeadInMemory, precedesTopic } from '../groups/index.ts'
 import { retainedForkOffset } from './forks.ts'
+import { visibleOffset } from './inFlight.ts'
 import { awaitEpoch } from './queueOffsets.ts'
 
 /**
@@ -39,7 +40,7 @@ export const queryConsumerOffset: Handlers<MetadataContext> = {
       startsAtFirst =
         offset < 0 &&
         !reportsNotFound &&
-        (store.tables.compacted.has(topic) ||
+        (isCompacted(broker.topics.find(topic)?.attributes) ||
           broker.groups.memory.mayLackMark({ group, topic, queueId }) ||
           (prefersFirst && store.queues.isUntrimmed(topic, queueId)) ||
           (await isHeadInMemory(store, { topic, queueId })))
@@ -64,12 +65,9 @@ export const queryConsumerOffset: Handlers<MetadataContext> = {
       return null
     }
     if (offset >= 0) {
-      const body =
-        request.header.inFlight === true
-          ? OffsetsInFlight.encode({
-              ranges: broker.store.tables.pops.ranges({ group, topic, queueId })
-            })
-          : null
+      const inFlight =
+        request.header.inFlight === true ? broker.consumeHooks.inFlightMessages : undefined
+      const body = inFlight?.encode({ group, topic, queueId }) ?? null
       return responseTo(request, { offset }, body)
     }
     if (reportsNotFound && afterFork === null)
@@ -102,15 +100,16 @@ export const queryConsumerOffset: Handlers<MetadataContext> = {
  */
 export function offsetWithoutLeader(
   request: RemotingCommand,
-  store: MetadataContext['store']
+  broker: Pick<MetadataContext, 'store' | 'consumeHooks'>
 ): RemotingCommand | null {
   const code = RequestCode.QUERY_CONSUMER_OFFSET
   if (request.code !== code || request.language !== LanguageCode.CPP) return null
   const group = fieldText(request, 'consumerGroup') ?? ''
   const topic = fieldText(request, 'topic') ?? ''
   const queueId = Number(fieldText(request, 'queueId'))
+  const { store } = broker
   const { tables, queues } = store
-  let stored = unfinishedOffset(store, { group, topic, queueId })
+  let stored = visibleOffset(broker, { group, topic, queueId })
   if (stored < 0 && precedesTopic(store, group, topic))
     stored = Math.max(0, queues.minOffset(topic, queueId))
   if (!(stored >= 0) || tables.topics.get(topic)?.mapping !== undefined) return null

@@ -3,9 +3,9 @@ import type { Handlers } from '../../core/handler.ts'
 import { STATE_FULL } from '../../core/limits/index.ts'
 import { isOwnClient } from '../clients/clientInfo.ts'
 import type { MetadataContext } from '../context.ts'
-import { leasedGroups, withRecordedMove } from '../groups/index.ts'
 import { queueCount } from '../topics/index.ts'
 import { aliasGaps } from './aliases.ts'
+import { inFlightOf } from './inFlight.ts'
 
 /**
  * UPDATE_CONSUMER_OFFSET (15). A one-way request joins the next coalesced command; others get a
@@ -14,7 +14,10 @@ import { aliasGaps } from './aliases.ts'
 export const updateConsumerOffset: Handlers<MetadataContext> = {
   async UPDATE_CONSUMER_OFFSET(request, caller, broker) {
     const { consumerGroup: group, topic, queueId, commitOffset } = request.header
-    const offset = aliasGaps(broker.store, topic, queueId).unalias(commitOffset)
+    const isOrdinary = broker.store.queues.isOrdinary(commitOffset)
+    const offset = isOrdinary
+      ? commitOffset
+      : aliasGaps(broker.store, topic, queueId).unalias(commitOffset)
     // As in 5.3. RocketMQ 4.9 stores every name, so that its table grows without bound.
     if (broker.groups.findOrDefault(group) === undefined)
       return response(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group ${group} not exist!`)
@@ -37,7 +40,7 @@ export const updateConsumerOffset: Handlers<MetadataContext> = {
       return response(ResponseCode.SYSTEM_ERROR, STATE_FULL)
     broker.groups.recordUse(topic, group)
     const { order, moved } = broker.offsets
-    moved.check(progress, caller.address)
+    if (!isOrdinary) moved.check(progress, caller.address)
     const key = `${topic}@${group}@${queueId}`
     const isInOrder = order.isInOrder(caller, key)
     const isReset = order.isReset(key, offset) || pending !== null
@@ -59,15 +62,10 @@ export const updateConsumerOffset: Handlers<MetadataContext> = {
     const known = broker.offsets.known(group, topic, queueId)
     if (!mayGoBack && broker.store.queues.count(topic, queueId, offset, known) > 0)
       return response(ResponseCode.SERVICE_NOT_AVAILABLE, backRemark)
-    const { term, store } = broker
-    const update = () =>
-      broker.offsets.updateAndWait(progress, { heldMs, mayGoBack }).then(() => null)
-    // Workers commit no offsets, so this is an operator. While there are members, it may also be
-    // one that pulls and began after the unfinished jobs.
-    const skipsJobs = !broker.consumers.find(group)?.members.size
-    if (term.isActive && leasedGroups.has(store.tables, topic, group))
-      await withRecordedMove(term, store, progress, [progress], update, skipsJobs)
-    else await update()
+    const { term } = broker
+    const update = () => broker.offsets.updateAndWait(progress, { heldMs, mayGoBack })
+    const inFlight = term.isActive ? inFlightOf(broker) : null
+    await (inFlight === null ? update() : inFlight.commit(term, progress, update))
     return response(ResponseCode.SUCCESS)
   }
 }

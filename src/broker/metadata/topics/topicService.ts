@@ -3,6 +3,8 @@ import {
   isGroupTopic,
   isLightQueue,
   isSystemTopic,
+  ownerOfWaiting,
+  ownersOf,
   replyTopic,
   retryTopic,
   SystemTopic,
@@ -13,6 +15,7 @@ import {
 } from '../../../protocol/index.ts'
 import {
   bytesOfTopic,
+  isStatic,
   type Store,
   TOPIC_NAME_BYTES_MAX,
   type TopicSettings
@@ -20,9 +23,8 @@ import {
 import type { CoreContext } from '../../core/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { type FairLimit, hostOf, OWNER_FACTOR, STATE_FULL } from '../../core/limits/index.ts'
-import { SendHolds } from '../../features/forwarding/sendHolds.ts'
 import type { Ownership } from '../../core/metering.ts'
-import { isStatic, ownerOfWaiting, ownersOf } from '../../features/staticTopics/mapping.ts'
+import { SendHolds } from '../../features/forwarding/sendHolds.ts'
 import { TopicCreators } from './topicCreators.ts'
 
 type Needs = Pick<CoreContext, 'store' | 'term' | 'config' | 'logger' | 'limits'>

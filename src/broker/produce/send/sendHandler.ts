@@ -13,7 +13,7 @@ import {
   TopicSysFlag,
   Version
 } from '../../../protocol/index.ts'
-import type { TopicSettings } from '../../../store/index.ts'
+import { isStatic, type StaticTopic, type TopicSettings } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import { EarlierDeadLetters } from '../../core/earlierDeadLetters.ts'
 import type { Caller, Handle, HandlerResult, Handlers } from '../../core/handler.ts'
@@ -24,9 +24,7 @@ import {
   ForwardDeduplicator,
   forwardedMessageOf,
   forwardToOwner,
-  isStatic,
   type SentTo,
-  type StaticTopic,
   targetOfSend
 } from '../../features/staticTopics/index.ts'
 import type { ProduceContext } from '../context.ts'

@@ -65,7 +65,9 @@ t.test('with slaveReadEnable, a busy leader spreads its pulling groups over foll
   await leader.resets.put(leader.term, 'a', 'T', [{ queueId: 0, offset: 0 }])
   await eventually(async () => (await suggestedBy(followers[0]!))[0] === '0')
   t.pass('a consumer returns to the leader to learn of a reset')
-  await eventually(async () => followers[1]!.resets.isPending('a', 'T', 0))
+  await eventually(async () =>
+    followers[1]!.resets.awaitsLeader({ group: 'a', topic: 'T', queueId: 0 })
+  )
   const options = { group: 'a', sysFlag: PullSysFlag.suspend }
   const { code } = await clients.get(followers[1]!)!.pull('T', 0, 0, options)
   t.equal(code, ResponseCode.PULL_RETRY_IMMEDIATELY, 'and gets nothing from its old offset')

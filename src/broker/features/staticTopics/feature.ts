@@ -1,0 +1,27 @@
+import { isStatic } from '../../../store/index.ts'
+import type { AdminContext } from '../../admin/context.ts'
+import type { Feature } from '../../core/feature.ts'
+import { isLogical } from './mapping.ts'
+import { handleLogically, type OffsetRequest } from './offsets.ts'
+import { StaticPulls } from './pulls.ts'
+import { resetStatic } from './reset.ts'
+import { updateStaticTopic } from './update.ts'
+
+/** Static topics (5.0): logical queues, which move between broker groups. */
+export function staticTopics(broker: AdminContext): Feature<AdminContext> {
+  const pulls = new StaticPulls(broker)
+  return {
+    handlers: () => updateStaticTopic,
+    pullStage(topic) {
+      if (!isStatic(topic)) return null
+      return {
+        pull: (request, header, caller, read) => pulls.take(topic, request, header, caller, read),
+        offset: (request, caller, handle) =>
+          isLogical(topic, request)
+            ? handleLogically(handle, topic, request as OffsetRequest, caller, broker)
+            : handle(request),
+        reset: (reset, caller) => resetStatic(topic, { ...reset, topic }, caller, broker)
+      }
+    }
+  }
+}
