@@ -127,8 +127,6 @@ const group = named(
     config: text,
     secretConfig,
     onePerNode: yesOrNo,
-    // Renamed. templates/checks.yaml rejects it with the new name.
-    oneEachNode: yesOrNo,
     spreadTopics: yesOrNo,
     drain: yesOrNo,
     service: object(metadata)

@@ -208,12 +208,6 @@ export function checkOptions(options: unknown): void {
     throw badArgument("options are missing: pass an object such as { group: 'my_group' }")
 }
 
-/** Throws BAD_ARGUMENT if an option is specified by its `former` name. */
-export function checkRenamed(options: object, former: string, name: string): void {
-  if ((options as Record<string, unknown>)[former] !== undefined)
-    throw badArgument(`the option ${former} was renamed: use ${name}`)
-}
-
 /** Throws BAD_ARGUMENT for anything but a function. */
 export function checkFunction(name: string, value: unknown): void {
   if (typeof value !== 'function') throw badArgument(`${name} must be a function`)

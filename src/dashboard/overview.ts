@@ -15,7 +15,7 @@ import {
 const TIMEOUT_MS = 15_000
 
 export interface BrokerOverview extends Overview {
-  /** Whether it has only lags and read rates, as from RocketMQ and 0.4.0. */
+  /** Whether it has only lags and read rates, as from RocketMQ. */
   readonly isLagOnly: boolean
   /** The lag of each group that has one. */
   readonly lags: ReadonlyMap<string, number>

@@ -47,7 +47,7 @@ export class Authorizers {
   readonly #hasReviewed: () => boolean
   readonly #groups = new Map<string, Group>()
   readonly #listing: TtlCache<void>
-  /** By address and epoch, for RocketMQ and 0.4.0, whose responses lack it. */
+  /** By address and epoch, for RocketMQ, whose responses lack it. */
   readonly #strictness: TtlCache<number>
   #strictest: number = Strictness.OPEN
   #sequence = 0

@@ -512,7 +512,7 @@ export class GatewayStorage {
         rolledBack: response.reason
       })
     const stored = readBody(GatewayStored, response, this.brokerName)
-    this.freeLength = stored.free ?? (stored.full ? 0 : Number.POSITIVE_INFINITY)
+    this.freeLength = stored.free
     for (const { account, topic, ms } of stored.slowed) this.onSlowed(account, topic, ms)
     return stored
   }

@@ -128,7 +128,7 @@ await main(async () => {
         void stopped.then(() => fail(reason, RESTART_STATUS))
       }
     })
-    // Files of earlier versions, or copied ones.
+    // Copied files may be open to others.
     await restrictToOwner(settings.rootDirectory, storeNames)
     await broker.start()
     started = broker

@@ -225,8 +225,6 @@ export interface RaftStatus {
    * Random id that the group got when it was bootstrapped or restored; '' if this node knows none.
    */
   readonly logId: string
-  /** Whether this process wrote the first entry of the log, as the group's first leader. */
-  readonly hasCreatedLog: boolean
   readonly selfId: string
   readonly term: number
   readonly role: RaftRole

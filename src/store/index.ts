@@ -30,7 +30,6 @@ export {
 } from './database/keyValueStore.ts'
 export { EPOCH_OFFSET_MAX, nextEpoch } from './epochs/epochs.ts'
 export { offsetOfQueue } from './epochs/topicEpochs.ts'
-export { type GatedFeature, UpgradeRequiredError } from './featureLevel.ts'
 export { hasTombstoneMark, type LastRef } from './features/compaction/compactedTable.ts'
 export { deletedKey } from './features/compaction/lastMessages.ts'
 export {

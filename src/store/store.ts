@@ -51,7 +51,7 @@ export interface StoreHost {
  * through their `LeaderTerm`, which also tells them whether this member leads.
  */
 export interface Store extends Omit<WritableStore, Writes | 'featureLevel' | 'losses' | 'offsets'> {
-  readonly featureLevel: Omit<FeatureLevel, 'require' | 'initialize' | 'upgrade'>
+  readonly featureLevel: Omit<FeatureLevel, 'initialize' | 'upgrade'>
   readonly losses: Omit<Losses, 'execute'>
   readonly offsets: Omit<OffsetCommits, 'commit' | 'commitAndWait'>
 }

@@ -104,7 +104,6 @@ export class Uploader {
     if (sealed === null && !isPointDue && lost === null) return false
     await this.#probe.ensurePassed()
     await this.#checkBucket(head)
-    await this.#host.featureLevel.require('objectAttempts')
     try {
       if (lost !== null) await this.#repair(head, lost)
       else if (sealed === null) await this.#tryPoint(head)
@@ -128,7 +127,6 @@ export class Uploader {
    */
   async #begin(): Promise<boolean> {
     const { tables, node, platform, segmentBytes, logger } = this.#host
-    await this.#host.featureLevel.require('tieredStorage')
     const { logId } = node().status()
     const folder = `${this.#settings.group}/${platform.random.bytes(ID_BYTES).toString('hex')}`
     const after = tables.tiered.head?.folder ?? null
@@ -188,7 +186,8 @@ export class Uploader {
 
   async #store(head: TieredHead, range: EntryRange): Promise<void> {
     const attempts = this.#attempts.of(head.folder, range.first, null)
-    const isSorted = this.#host.featureLevel.has('sortedObjects')
+    // Below level 4, a leader of 0.5.0 would leave sorted parts out of its restore points.
+    const isSorted = this.#host.featureLevel.current >= 4
     const change = await uploadSegment(this.#host, this.#bucket, head, range, attempts, isSorted)
     await this.#record(change)
     this.#attempts.advance()

@@ -64,7 +64,7 @@ export async function writePoint(
     const partsIn = (layout?: 'sorted'): StoredPart[] =>
       sealed.flatMap(segment => storedParts(host, head, segment, layout))
     const log = [...partsIn(), ...chunks]
-    const sorted = host.featureLevel.has('sortedObjects') ? partsIn('sorted') : undefined
+    const sorted = partsIn('sorted')
     const write = (name: string, bytes: Buffer): Promise<void> => writeVerified(target, name, bytes)
     await write(catalogName(at), encodeCatalog({ log, sorted, state, verifiedUntil: 0 }))
     await publishPoint(target, write, at, { ...manifest, earlier, previous })

@@ -42,9 +42,4 @@ t.test('log deduplication uses LogOnce or LogThrottle', async t => {
 
 t.test('features pass the feature level, and do not ask members themselves', async t => {
   t.strictSame(filesWith(/\bCapability\./), ['store/featureLevel.ts'])
-  t.strictSame(
-    filesWith(/type: 'beginLight'/).filter(path => !path.startsWith('store/')),
-    // It writes the log of a new group, which has no members yet.
-    ['migration/files/importStore.ts']
-  )
 })

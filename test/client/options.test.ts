@@ -1,6 +1,6 @@
 // tier: default
 import t from 'tap'
-import { connect, parseNameServers } from '../../src/client/index.ts'
+import { parseNameServers } from '../../src/client/index.ts'
 import {
   accepts,
   subscriptionBody,
@@ -34,16 +34,8 @@ t.test('name servers are specified as a list or as a string', async t => {
   t.throws(() => parseNameServers('a:x'), { code: 'BAD_ARGUMENT' })
 })
 
-t.test("a producer's options are rejected under their former names", async t => {
+t.test("a producer's options are resolved, and need a group", async t => {
   const expected = { group: 'shop', retries: 7 }
   t.match(resolveProducerOptions({ producerGroup: 'shop', sendRetries: 7 }), expected)
-  for (const [former, message] of [
-    [{ group: 'shop' }, 'the option group was renamed: use producerGroup'],
-    [{ retries: 0 }, 'the option retries was renamed: use sendRetries']
-  ] as const) {
-    const options = { producerGroup: 'shop', ...former }
-    t.throws(() => resolveProducerOptions(options), { code: 'BAD_ARGUMENT', message })
-    await t.rejects(connect(options), { code: 'BAD_ARGUMENT', message })
-  }
   t.throws(() => resolveProducerOptions({} as never), { message: /producerGroup is missing/ })
 })

@@ -413,7 +413,6 @@ export class FakeNode implements RaftNode {
     return {
       group: 'g',
       logId: 'log',
-      hasCreatedLog: false,
       selfId: 'n0',
       term: this.log.term,
       role: this.stopped ? 'stopped' : this.leading ? 'leader' : 'follower',

@@ -21,20 +21,19 @@ async function dumped(meta: Partial<MetaRecord>, sizes: readonly number[] = [1])
     key: Buffer.from(`~${String(at).padStart(4, '0')}`),
     value: Buffer.alloc(size, `${at} `)
   }))
-  const checkpoint = encodeMeta({ version: 1, appliedIndex: 9, ...meta } as MetaRecord)
+  const checkpoint = encodeMeta({ version: 4, appliedIndex: 9, ...meta } as MetaRecord)
   await state.write([checkpoint, ...records], { sync: false })
   return { memory, trace, disk, records, saved: await dumpState(disk, state, 'dump') }
 }
 
-t.test('a dump of each version that 0.3.0 writes is loaded', async t => {
+t.test('a dump of an older version is rejected with the way forward', async t => {
   const { memory, disk, saved } = await dumped({})
   const bytes = Buffer.from(memory.contents('dump'))
   t.strictSame(saved, { index: 9, bytes: bytes.length, crc: crc32(bytes) })
-  for (const version of [1, 2, 3, 4, 5]) {
-    bytes.writeUInt32BE(version, 4)
-    await disk.writeFileAtomic('dump', bytes)
-    await t.resolves(loadState(disk, new MemoryState(), INSTALL, 'boot'))
-  }
+  await t.resolves(loadState(disk, new MemoryState(), INSTALL, 'boot'))
+  bytes.writeUInt32BE(4, 4)
+  await disk.writeFileAtomic('dump', bytes)
+  await t.rejects(loadState(disk, new MemoryState(), INSTALL, 'boot'), /older .* with 0\.5\.0/)
   await t.rejects(dumped({ queuesIndex: 3 }), /being rebuilt/)
 })
 

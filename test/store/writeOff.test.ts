@@ -19,8 +19,7 @@ function onGroup(t: Test, script: (f: Fixture) => Promise<void>, pointMs = 0): P
     const f = new Fixture(group)
     await f.until(
       'the group starts',
-      () =>
-        group.running.size === 3 && group.leader() !== null && f.store.featureLevel.has('writeOff')
+      () => group.running.size === 3 && group.leader() !== null && f.store.featureLevel.current >= 4
     )
     await script(f)
   })

@@ -145,11 +145,9 @@ export function names(name: string, from: number, to: number): string[] {
   return Array.from({ length: to - from }, (_, i) => `${name}${from + i}`)
 }
 
-/** Lets the test's groups start like upgraded ones, whose feature level is not confirmed. */
+/** Lets the test's groups start like those that 0.5.0 leads below feature level 4. */
 export function startAtLevel3(t: Test): void {
-  t.capture(FeatureLevel.prototype, 'initialize', async function (this: FeatureLevel) {
-    await Promise.all([this.require('lightQueues'), this.require('epochs')])
-  })
+  t.capture(FeatureLevel.prototype, 'initialize', async () => {})
 }
 
 /** The simulation's checks run too. */

@@ -1,7 +1,5 @@
 /** Confirms an upgrade, like `kafka-features.sh upgrade` (docs/operating/upgrades.md). */
-import { isRejection } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
-import { ResponseCode } from '../../protocol/index.ts'
 import { command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
 import { integer, TARGET, value } from '../cli/options.ts'
@@ -17,12 +15,10 @@ export const upgradeFeatureLevel = command({
   },
   async *run(context, { brokerAddr, clusterName, level }) {
     const upgrade = async (address: string): Promise<string> => {
-      const { refusal, text } = await context.admin.brokers
-        .upgradeFeatureLevel(address, level ?? undefined)
-        .catch((error: unknown) => {
-          if (!isRejection(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)) throw error
-          throw new CommandError(`${address} or its leader runs an older version: upgrade it`)
-        })
+      const { refusal, text } = await context.admin.brokers.upgradeFeatureLevel(
+        address,
+        level ?? undefined
+      )
       if (refusal !== '') throw new CommandError(text)
       return text
     }

@@ -139,7 +139,7 @@ async function* changeWritePerm(
   }
 }
 
-/** Commits a group's record to a log. Returns false for brokers of RocketMQ, and up to 0.3.0. */
+/** Commits a group's record to a log. Returns false for brokers of RocketMQ. */
 async function storeRecord(
   { admin }: CommandContext,
   address: string,

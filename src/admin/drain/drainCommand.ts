@@ -109,9 +109,7 @@ function statusOf(
       .query(address, RequestCode.GET_DRAIN_STATUS, { discard })
       .catch((error: unknown) => {
         if (!isRejection(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)) rethrow(error)
-        throw new CommandError(
-          `${brokerName} runs RocketMQ or an older version, which cannot drain`
-        )
+        throw new CommandError(`${brokerName} runs RocketMQ, which cannot drain`)
       })
   )
 }

@@ -49,14 +49,10 @@ export const removeRepeatingJob = command({
   example: '-t Orders -j daily-report',
   options: {
     topic: required('t', 'topic'),
-    ...oneOf({
-      name: value('j', 'name of the job'),
-      key: value('k', 'deprecated: the same as --name')
-    })
+    name: required('j', 'name of the job')
   },
   routedBy: ({ topic }) => topic,
-  async *run({ admin }, options) {
-    const [topic, name] = [options.topic, options.name ?? options.key!]
+  async *run({ admin }, { topic, name }) {
     if (!(await admin.jobs.removeRepeating(topic, name)))
       throw new CommandError(`${topic} has no recurring job ${name}: see listRepeatingJobs`)
     yield { topic, name }

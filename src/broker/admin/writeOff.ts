@@ -14,7 +14,7 @@ interface Outcome {
   readonly text: string
 }
 
-/** Rejects if the term ends, the bucket does not respond, or the feature level is below 4. */
+/** Rejects if the term ends, or the bucket does not respond. */
 export function writeOff(broker: ClusterContext, isDryRun: boolean): Promise<Outcome> {
   const { store, term, logger } = broker
   const { writeOffs } = store
@@ -44,7 +44,6 @@ export function writeOff(broker: ClusterContext, isDryRun: boolean): Promise<Out
       .map(({ firstIndex, lastIndex }) => `${firstIndex} to ${lastIndex}`)
       .join(', ')
     if (!isDryRun) {
-      await term.requireFeature('writeOff')
       await term.executeDeletion(command, CLUSTER, losses)
       logger.warn('LMQ2072: Wrote off entries that no member has', { entries })
       await writeOffs.replace()

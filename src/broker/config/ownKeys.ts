@@ -175,13 +175,6 @@ export const ownKeys = {
     0,
     8_760
   ),
-  sendRetryWindowMillis: intKey(
-    0,
-    'now',
-    'Has no effect. Keep it at 0 while a member runs 0.3.0 or older, where other values lose messages.',
-    0,
-    600_000
-  ),
   tailCacheBytes: longKey(
     67_108_864,
     'start',

@@ -10,7 +10,6 @@ import type {
   CommandResult,
   ConsumerOffset,
   Copies,
-  GatedFeature,
   Interest,
   Loss,
   MessageInput,
@@ -225,7 +224,6 @@ export class LeaderTerm {
    * This also proves that the member still led after the call. Rejects like `execute`.
    */
   async barrier(payer: Payer): Promise<void> {
-    // Every version can apply an empty offset commit, so a barrier needs no feature level.
     await this.execute({ type: 'commitOffsets', offsets: [] }, payer)
   }
 
@@ -241,12 +239,6 @@ export class LeaderTerm {
   ): Promise<CommandResult> {
     const execute = (each: Command) => (each === command ? propose() : this.execute(each, payer))
     return this.#store.losses.execute(command, losses, execute)
-  }
-
-  /** Like `FeatureLevel.require`. Rejects with NotLeaderError if the term has ended. */
-  async requireFeature(feature: GatedFeature): Promise<void> {
-    this.throwIfEnded()
-    await this.#store.featureLevel.require(feature)
   }
 
   /** Like `FeatureLevel.initialize`. Rejects with NotLeaderError if the term has ended. */

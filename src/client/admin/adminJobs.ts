@@ -537,7 +537,7 @@ export function explainUnsupported(error: unknown): never {
   if (!isRejection(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)) throw error
   throw new ClientError(
     'REFUSED',
-    `${error.address} does not support job queue features, such as recurring jobs, deduplication, priorities or cancellation: they need a newer LedgerMQ`,
+    `${error.address} does not support job queue features, such as recurring jobs, deduplication, priorities or cancellation: they need LedgerMQ`,
     { responseCode: ResponseCode.REQUEST_CODE_NOT_SUPPORTED, cause: error }
   )
 }

@@ -16,7 +16,7 @@ import type { SendParts } from '../send/sendRequest.ts'
 
 /** How long calls are repeated while a broker group has no leader, ms. */
 export const RETRY_WITHIN_MS = 10_000
-/** How RocketMQ and older brokers reject a request that they do not know, without and with ACL. */
+/** How RocketMQ rejects a request that it does not know, without and with ACL. */
 const UNKNOWN_REQUEST = [ResponseCode.REQUEST_CODE_NOT_SUPPORTED, ResponseCode.NO_PERMISSION]
 
 /** Creates a sender for `resend`. */

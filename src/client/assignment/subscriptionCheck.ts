@@ -37,7 +37,7 @@ export class SubscriptionCheck {
         if (!ours.has(topic) && !topic.startsWith(RETRY_PREFIX)) this.#report(topic)
       }
     } catch (error) {
-      // RocketMQ and 0.4.0 deny this request to consumers.
+      // RocketMQ denies this request to consumers.
       this.#rejected =
         isRejection(error, ResponseCode.NO_PERMISSION) ||
         (error instanceof ClientError && error.code === 'REFUSED' && !error.retryable)

@@ -13,7 +13,7 @@ import { queueOfKey } from '../cluster/queue.ts'
 import type { MessageListener } from '../consume/listener.ts'
 import type { PushConsumer } from '../consume/pushConsumer.ts'
 import { badArgument, ClientError } from '../errors.ts'
-import { checkGroup, checkOptions, checkRenamed, resolveOptions } from '../options.ts'
+import { checkGroup, checkOptions, resolveOptions } from '../options.ts'
 import type { Progress, ProgressOptions } from '../read/reports.ts'
 import { sequencerKeyOf } from '../send/keyOrder.ts'
 import type { Producer } from '../send/producer.ts'
@@ -194,7 +194,6 @@ export class Client {
     options: EveryOptions = {}
   ): Promise<RepeatingJob> {
     checkOptions(options)
-    checkRenamed(options, 'key', 'name')
     checkNames('every', options)
     const body = await encodeFor(topic, value)
     await this.#topics.declare(topic, true)
@@ -534,7 +533,6 @@ export class Client {
     options: TransactionalOptions
   ): TransactionalSend<InputOf<T>> {
     this.#checkOpen()
-    checkRenamed(options ?? {}, 'group', 'producerGroup')
     const group = options?.producerGroup
     if (!group) throw badArgument(NO_GROUP)
     checkOptions(options)

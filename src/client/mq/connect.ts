@@ -2,7 +2,6 @@ import { abortable, checkSignal } from '../aborting.ts'
 import { ClientError, wrapError } from '../errors.ts'
 import { checkOptions } from '../options.ts'
 import { Producer } from '../send/producer.ts'
-import { checkFormerNames } from '../send/producerOptions.ts'
 import { Client } from './client.ts'
 import type { ConnectOptions } from './clientOptions.ts'
 import { checkNames } from './optionNames.ts'
@@ -30,7 +29,6 @@ export async function connect(
   const isAddress = typeof nameServers === 'string' || Array.isArray(nameServers)
   const options = isAddress ? { ...provided, nameServers } : (nameServers ?? provided)
   checkOptions(options)
-  checkFormerNames(options)
   checkNames('connect', options)
   const { signal, ...others } = options as ConnectOptions
   checkSignal(signal)

@@ -2,7 +2,7 @@ import { resolveGroup } from '../cluster/namespace.ts'
 import { badArgument } from '../errors.ts'
 import { type Compressor, compressorOf } from '../message/compression.ts'
 import type { ClientOptions } from '../options.ts'
-import { checkOptions, checkRenamed, integer, positive } from '../options.ts'
+import { checkOptions, integer, positive } from '../options.ts'
 
 const MIB = 1_048_576
 
@@ -91,15 +91,8 @@ export interface ResolvedProducerOptions {
   readonly newTopicQueues: number
 }
 
-/** Throws BAD_ARGUMENT for the names that a producer's options had before 0.3.0. */
-export function checkFormerNames(options: object): void {
-  checkRenamed(options, 'group', 'producerGroup')
-  checkRenamed(options, 'retries', 'sendRetries')
-}
-
 export function resolveProducerOptions(options: ProducerOptions): ResolvedProducerOptions {
   checkOptions(options)
-  checkFormerNames(options)
   const plain: string | undefined = options.producerGroup
   if (plain === undefined) throw badArgument('the option producerGroup is missing: name the group')
   const group = resolveGroup({ ...options, group: plain })

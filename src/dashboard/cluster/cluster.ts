@@ -8,7 +8,7 @@ import { loadProxies, proxyRow } from './proxies.ts'
 
 const statsSchema = z.object({
   software: z.enum(['LedgerMQ', 'RocketMQ']),
-  version: z.string().describe('such as 0.4.0'),
+  version: z.string().describe('such as 0.5.0'),
   startedMs: z.number().nullable().describe('start time, ms since 1970'),
   putTps: z.number().nullable().describe('messages stored per second, over the last ten seconds'),
   getTps: z.number().nullable().describe('messages read per second, over the last ten seconds'),

@@ -2,7 +2,13 @@ import type { LeaderTerm } from '../../broker/index.ts'
 import type { Clock, Logger } from '../../platform/index.ts'
 import { isSystemTopic, MessageProperty, SystemTopic } from '../../protocol/index.ts'
 import { entryBytesMax } from '../../raft/index.ts'
-import type { Command, ConsumerOffset, QueueRef, Store } from '../../store/index.ts'
+import {
+  CLUSTER,
+  type Command,
+  type ConsumerOffset,
+  type QueueRef,
+  type Store
+} from '../../store/index.ts'
 import { BATCH_BYTES_TARGET, StoredMessageView, TIMER_TOPIC } from '../../store/parts.ts'
 import { EntryBuilder, NO_PAIR, propertyPair } from '../files/entries.ts'
 import { type LightPlacement, LightPlacements } from '../files/lightPlacements.ts'
@@ -311,7 +317,8 @@ export class MasterLogCopy {
 
   async #recreateLightQueues(topic: string, { pair, renewed }: LightPlacement): Promise<void> {
     await this.#flush()
-    await this.#writer.term.requireFeature('lightQueues')
+    if (!this.#store.tables.light.isOn)
+      await this.#writer.term.execute({ type: 'beginLight' }, CLUSTER)
     const drops = renewed.map(name => ({ name, maxOffset: null }))
     if (drops.length > 0) await this.#writer.execute([{ type: 'lightDrop', drops }])
     await this.#add(topic, pair)

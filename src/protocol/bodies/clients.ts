@@ -73,7 +73,7 @@ const clientConnectionFields = {
   language,
   /** RocketMQ's number for the client's version. */
   version: integer(),
-  /** `<name>/<version>` of a LedgerMQ client or proxy newer than 0.3.0; an extension. */
+  /** `<name>/<version>` of a LedgerMQ client or proxy; an extension. */
   userAgent: optional(text())
 }
 /** A connected client. */
@@ -113,7 +113,7 @@ const producerInfoFields = {
   language,
   /** RocketMQ's number for the client's version. */
   version: integer(),
-  /** `<name>/<version>` of a LedgerMQ client or proxy newer than 0.3.0; an extension. */
+  /** `<name>/<version>` of a LedgerMQ client or proxy; an extension. */
   userAgent: optional(text()),
   /** Time of its last heartbeat, ms since 1970. */
   lastUpdateTimestamp: integer()

@@ -18,7 +18,6 @@ export const PullSysFlag = {
   skipCancelled: 1 << 20,
   /** A LedgerMQ extension: a dead letter queue also returns its resolved messages. */
   includeResolved: 1 << 21
-  // Bit 22 is reserved: gateways of 0.3.0 and 0.4.0 set it.
 } as const
 
 /**

@@ -105,7 +105,7 @@ export type AppendResult = (typeof AppendResult)[keyof typeof AppendResult]
 
 /**
  * Whether name servers list a node, which is how clients find it. `unknown` means that it has no
- * response from any yet, or runs an older version.
+ * response from any yet.
  */
 export const Listing = { unknown: 0, listed: 1, unlisted: 2 } as const
 export type Listing = (typeof Listing)[keyof typeof Listing]
@@ -136,7 +136,7 @@ export interface AppendReplyMessage {
    * has enough.
    */
   readonly trimTo: number
-  /** Whether `syncMs` is below `slowDiskMs`. Older versions report only this. */
+  /** Whether `syncMs` is below `slowDiskMs`. 0.5.0 takes a `syncMs` of 0 for slow without it. */
   readonly diskOk: boolean
   /** Latency of the sender's disk, as in the event `storageLatency`. */
   readonly syncMs: number
@@ -151,7 +151,7 @@ export interface AppendReplyMessage {
 
 /**
  * A follower's heartbeat while it cannot reply, because an append is still arriving or its hard
- * state is being saved (R-E15). It acknowledges nothing. Older versions ignore it.
+ * state is being saved (R-E15). It acknowledges nothing.
  */
 export interface KeepAliveMessage {
   readonly type: 'keepAlive'
@@ -172,7 +172,7 @@ export interface VoteMessage {
    * Set in a leadership transfer: the voter grants its vote even if it has an active leader (R-E4).
    */
   readonly force: boolean
-  /** Whether the frame is padded beyond any MTU (R-E16). Older versions ignore the padding. */
+  /** Whether the frame is padded beyond any MTU (R-E16). */
   readonly padded: boolean
 }
 
@@ -206,7 +206,7 @@ export interface VoteReplyMessage {
   /** Last entry before the first fault that no peer could repair (R-D6w). */
   readonly intactIndex: number
   readonly intactTerm: number
-  /** Entry of the voter's newest configuration (R-D6x); 0 if unknown, and from older members. */
+  /** Entry of the voter's newest configuration (R-D6x); 0 if unknown. */
   readonly configurationIndex: number
   readonly configurationTerm: number
 }

@@ -459,10 +459,6 @@ export class Raft implements RaftCore {
     return this.#s.role.kind !== 'stopped' && isNeeded(this.#s, snapshot)
   }
 
-  get hasCreatedLog(): boolean {
-    return this.#s.configuration?.clusterId === this.#s.options.newClusterId
-  }
-
   get configuration(): Configuration | null {
     return this.#s.configuration
   }

@@ -25,7 +25,7 @@ export function receiveAppendReply(s: RaftState, from: NodeId, m: AppendReplyMes
   p.applied = m.applied
   p.freePermille = m.freePermille
   p.trimTo = m.trimTo
-  p.syncMs = m.diskOk || m.syncMs > 0 ? m.syncMs : s.slowDiskMs
+  p.syncMs = m.syncMs
   p.listing = m.listing
   p.indexing = m.indexing
   updateLacksState(s, p, m.applied < m.logStart - 1)

@@ -483,8 +483,6 @@ export interface RaftCore {
    * belongs to no group yet.
    */
   readonly configuration: Configuration | null
-  /** Whether this process wrote the first entry of the group's log. */
-  readonly hasCreatedLog: boolean
   /**
    * Returns the configuration that was in effect when `index` was the last entry, and the index of
    * its own entry (0 for the bootstrap members); null if unknown.

@@ -48,7 +48,7 @@ export type EntryKind = (typeof EntryKind)[keyof typeof EntryKind]
 export const FLAG_FORK = 0x8000
 // 0x4000 is reserved: 0.3.0 and 0.4.0 may set it with `FLAG_FORK`.
 
-/** Flag of a no-op that takes the place of a lost entry (R-D15). Feature level 4. */
+/** Flag of a no-op that takes the place of a lost entry (R-D15). */
 const FLAG_PLACEHOLDER = 0x2000
 /** The polynomial of CRC-32, with its bits reversed. */
 const CRC_POLYNOMIAL = 0xedb88320

@@ -225,7 +225,6 @@ export class Node implements RaftNode {
     return {
       group: this.#options.group,
       logId: core.configuration?.clusterId ?? '',
-      hasCreatedLog: core.hasCreatedLog,
       selfId: this.#options.selfId,
       term: core.term,
       role: stopped ? 'stopped' : core.role,

@@ -4,10 +4,8 @@ export const WIRE_PROTOCOL = 1
 
 /** Bits of what a member's version supports. */
 export const Capability = {
-  /** The bits that 0.3.0 announces, which is the oldest supported version. */
-  base: 1063,
-  /** Supports feature level 4. */
-  level4: 2048
+  /** The bits that 0.5.0 announces, which is the oldest supported version: feature level 4. */
+  base: 3111
 } as const
 export const OWN_CAPABILITIES: number = Object.values(Capability).reduce((all, bit) => all | bit, 0)
 
@@ -58,12 +56,9 @@ const helloTable = {
   memberRole: ['uint64', 18],
   /** host:port for peers, by the sender's own configuration file. */
   raftAddress: ['string', 19],
-  /** `mappedFileSizeCommitLog`, bytes; 0 from builds without this field. */
+  /** `mappedFileSizeCommitLog`, bytes. */
   segmentBytes: ['uint64', 20],
-  /**
-   * Random id of the sender's process, because two processes may have copies of one directory. ''
-   * from builds without this field.
-   */
+  /** Random id of the sender's process, because two processes may have copies of one directory. */
   processId: ['string', 21],
   /** Time since that process opened its node. */
   aliveMs: ['uint64', 22],
@@ -75,7 +70,7 @@ const helloTable = {
   proof: ['string', 25],
   /** Size of the sender's disk; 0 if unknown. */
   diskBytes: ['uint64', 26],
-  /** Limit of the sender's memory share `state`; 0 from 0.4.0. */
+  /** Limit of the sender's memory share `state`. */
   stateBytes: ['uint64', 27],
   /** Lines `uid index term`: a committed entry that each disk is known to have had (R-D16). */
   acknowledged: ['string', 28]
@@ -103,7 +98,7 @@ export const helloReplyCodec = codec('HelloReply', helloReplyTable)
 const pongTable = {
   /** The sender's wall clock, ms since 1970; 0 if unknown. */
   wallMs: ['uint64', 1],
-  /** As in the Hello, because a volume can be expanded while it is in use; 0 from 0.4.0. */
+  /** As in the Hello, because a volume can be expanded while it is in use. */
   diskBytes: ['uint64', 2]
 } as const
 

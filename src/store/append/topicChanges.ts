@@ -1,7 +1,6 @@
 /**
  * Proposes the deletion and creation of topics so that no queue offset is used twice (R-P2). The
- * deletion records the end of each old queue, and `beginQueues` starts the new one there. Members
- * of older versions know that command, so they stay consistent.
+ * deletion records the end of each old queue, and `beginQueues` starts the new one there.
  */
 
 import { FOREIGN_DISTANCE } from '../epochs/epochs.ts'

@@ -30,7 +30,7 @@ import type { Machine } from '../machine.ts'
 import { type ConsumeQueue, UNIT_BYTES } from '../queues/consumeQueue.ts'
 import type { QueueFiles } from '../queues/queueFiles.ts'
 import { type Tables, unsavedRecords } from '../tables/tables.ts'
-import { encodeMeta, type MetaRecord } from './metaRecord.ts'
+import { encodeMeta, META_VERSION, type MetaRecord } from './metaRecord.ts'
 
 const SYNC_INTERVAL_MS = 10_000
 const DURABLE_POLL_MS = 10
@@ -387,7 +387,7 @@ export class Checkpoints {
     const ends = queues.map(queue => queue.maxOffset)
     for (const queue of queues) queue.changed = false
     const meta: MetaRecord = {
-      version: 4,
+      version: META_VERSION,
       light: tables.light.isOn,
       history: tables.tiered.isOn,
       appliedIndex: machine.tablesIndex,

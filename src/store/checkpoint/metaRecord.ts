@@ -3,14 +3,15 @@ import { RecordKind } from '../database/tablesCodec.ts'
 import type { DataVersion } from '../state/types.ts'
 import type { StoredAt } from '../storeClock.ts'
 
+export const META_VERSION = 4
+
 /** The only record of kind M. */
 export interface MetaRecord {
-  /** Version of this format. Of the lower ones, 2 implies `light`, and 3 implies `history`. */
-  version: 1 | 2 | 3 | 4
-  /** Whether the group uses light message queues; since version 3. */
-  light?: boolean
-  /** Whether the group uses tiered storage; since version 4. */
-  history?: boolean
+  version: number
+  /** Whether the group uses light message queues. */
+  light: boolean
+  /** Whether the group uses tiered storage. */
+  history: boolean
   /** Last entry that tables and queues contain. */
   appliedIndex: number
   /** End of that entry in the log, in bytes. */
@@ -41,4 +42,12 @@ export interface MetaRecord {
 
 export function encodeMeta(meta: MetaRecord): KeyValueChange {
   return { key: Buffer.from(RecordKind.meta), value: Buffer.from(JSON.stringify(meta)) }
+}
+
+/** Explains why a layout cannot be read, and which version can. */
+export function versionMismatch(name: string, found: number, supported: number): string {
+  const layouts = `(layout ${found}, this one supports ${supported})`
+  return found < supported
+    ? `the ${name} was written by an older version ${layouts}: start it once with 0.5.0, and stop that normally`
+    : `the ${name} was written by a newer version ${layouts}: start the newer version`
 }

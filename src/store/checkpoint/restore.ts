@@ -15,7 +15,7 @@ import type { QueueEnd, RestoredIndexes } from '../machine.ts'
 import type { QueueTable } from '../queues/queueTable.ts'
 import type { RecordType } from '../state/table.ts'
 import { RECORD_TYPES, type Tables } from '../tables/tables.ts'
-import type { MetaRecord } from './metaRecord.ts'
+import { META_VERSION, type MetaRecord, versionMismatch } from './metaRecord.ts'
 
 /** Directories of the files that are derived from the log. */
 export const DERIVED_NAMES: ReadonlySet<string> = new Set(['consumequeue', 'index', 'pages'])
@@ -101,21 +101,14 @@ export async function restore(
       isNew: true
     }
   }
-  if (![1, 2, 3, 4].includes(meta.version)) {
-    throw new StateOpenError(
-      `the state database was written by a newer version (layout ${String(meta.version)}): start the newer version`
-    )
-  }
-  if (meta.stored === undefined)
-    throw new StateOpenError(
-      'the state database was written by a version before 0.3.0: start it once with 0.3.0, and stop that normally'
-    )
+  if (meta.version !== META_VERSION)
+    throw new StateOpenError(versionMismatch('state database', meta.version, META_VERSION))
   Object.assign(tables.topicsVersion, meta.topicsVersion)
   Object.assign(tables.groupsVersion, meta.groupsVersion)
   Object.assign(tables.brokerConfigVersion, meta.brokerConfigVersion)
   tables.trim = meta.trim
   tables.notify('loaded')
-  tables.light.isOn = meta.light ?? meta.version === 2
+  tables.light.isOn = meta.light
   tables.notify('trimmed')
   tables.timeMs = meta.timeMs
   tables.stored = meta.stored

@@ -4,7 +4,7 @@
  * record. Integers are big-endian:
  *
  *    0  u32  magic
- *    4  u32  version      5. Lower ones have the same layout, and lack some kinds of records
+ *    4  u32  version      5
  *    8       records      u32 length of the key · u32 length of the value · key · value
  *       u32  0xffffffff   the end
  *       u64  number of records
@@ -20,7 +20,7 @@ import type { Disk, DiskFile } from '../../platform/index.ts'
 import type { PendingInstall, SavedState } from '../../raft/index.ts'
 import type { KeyValueChange, KeyValueStore } from '../database/keyValueStore.ts'
 import { decodeQueue, encodeNumber, encodeQueue, RecordKind } from '../database/tablesCodec.ts'
-import { encodeMeta, type MetaRecord } from './metaRecord.ts'
+import { encodeMeta, type MetaRecord, versionMismatch } from './metaRecord.ts'
 import { FIRST_KEY, LAST_KEY } from './restore.ts'
 
 const MAGIC = 0x4c4d5153
@@ -138,8 +138,7 @@ export async function loadState(
     let bytes = 0
     let meta: MetaRecord | null = null
     // The meta record comes before those of queues.
-    const lacksTiered = (): boolean =>
-      (meta?.history ?? meta?.version === 3) && install.firstPosition > 0
+    const lacksTiered = (): boolean => meta?.history === true && install.firstPosition > 0
     for await (const { key, value } of recordsOf(file)) {
       const kind = String.fromCharCode(key[0]!)
       if (kind === RecordKind.meta) meta = JSON.parse(value.toString('utf8')) as MetaRecord
@@ -200,10 +199,7 @@ async function* recordsOf(file: DiskFile): AsyncGenerator<{ key: Buffer; value: 
   const head = await input.take(HEADER_BYTES)
   if (head.readUInt32BE(0) !== MAGIC) throw new Error(`${file.path} is not a snapshot state file`)
   const version = head.readUInt32BE(4)
-  if (version < 1 || version > VERSION)
-    throw new Error(
-      `the snapshot was written by a newer version (layout ${version}, this one knows 1 to ${VERSION}): start the newer version`
-    )
+  if (version !== VERSION) throw new Error(versionMismatch('snapshot', version, VERSION))
   for (let records = 0; ; records++) {
     const first = (await input.take(4)).readUInt32BE(0)
     if (first === END) {

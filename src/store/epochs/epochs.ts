@@ -78,7 +78,7 @@ export class EpochTable implements EpochsView {
 
   /** Applies the entry that marks a fork. A leap that is still due covers this fork too. */
   forked(timeMs: number): void {
-    // Members of 0.4.0 store the same bytes.
+    // Members of 0.5.0 store the same bytes.
     if (this.due === null) this.#put(DUE_KEY, JSON.stringify({ offsets: 'leap', timeMs }))
   }
 

@@ -195,7 +195,6 @@ export class OfflineNode implements RaftNode {
       membership: 'voter',
       configurationVersion: 0,
       logId: '',
-      hasCreatedLog: false,
       configurationCommitted: false,
       members: [],
       stopReason: null,

@@ -94,7 +94,7 @@ t.test('lite topics count by their own offsets, under the name of their parent',
   await serving(broker)
   const topic = { ...newTopic('Chats', 1), attributes: { 'message.type': 'LITE' } }
   await broker.store.execute({ type: 'putTopic', topic })
-  await broker.store.featureLevel.require('lightQueues')
+  await until(() => broker.store.tables.light.isOn)
   const client = new TestClient(t, broker.address)
   for (const name of ['read', 'half']) await send(client, 'Chats', 4, { __LITE_TOPIC: name })
   await commit(broker, lightQueueOf('Chats', 'read'), { agents: 4 })

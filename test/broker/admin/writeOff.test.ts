@@ -37,7 +37,6 @@ async function filled(t: Test) {
     for (const path of paths) await platform.disk.remove(`${directory}/${path}`)
   }
   const broker = await start()
-  await until(() => broker.store.featureLevel.has('writeOff'))
   await client.create('Table')
   await client.put('Table', 'a=1 b=1')
   await client.put('T', 'popped=1')

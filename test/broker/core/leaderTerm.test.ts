@@ -80,7 +80,7 @@ t.test('a term ends everything that was started in it, and writes no more', asyn
     NotLeaderError
   )
   await t.rejects(term.barrier(CLUSTER), NotLeaderError)
-  await t.rejects(term.requireFeature('compaction'), NotLeaderError)
+  await t.rejects(term.upgradeFeatureLevel(), NotLeaderError)
   t.equal(term.commitOffset({ group: 'G', topic: message.topic, queueId: 0, offset: 1 }), false)
   await broker.term.barrier(CLUSTER)
   t.equal(store.queues.maxOffset(message.topic, 0), 2)

@@ -8,7 +8,7 @@ import { MemoryBudget, silentLogger } from '../../../src/platform/index.ts'
 import { bytesOfTopic, QuotaUsage } from '../../../src/store/index.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
 
-/** Returns a broker's limits with access control, beside a member of 0.4.0. */
+/** Returns a broker's limits with access control, beside a member that has reported no limit. */
 function limitsOf(mib: number) {
   const clock = new FakeClock()
   const budget = new MemoryBudget('broker', mib * 2 ** 20)

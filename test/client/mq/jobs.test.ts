@@ -85,10 +85,6 @@ t.test('jobs in the cluster for tests', async t => {
       code: 'REFUSED',
       message: /not a cron expression/
     })
-    await t.rejects(
-      mq.every('@daily', 'Bad', 1, { key: 'a' } as never),
-      /key was renamed: use name/
-    )
     await t.rejects(mq.every('@daily', 'Bad', 1, { timeZone: 'Nowhere' }), /not a time zone/)
     await t.rejects(mq.every('@daily', 'Bad', 'x'.repeat(65_536)), /recurring job is 65536/)
     await t.rejects(mq.every('*/3 0 0 1 1 *', 'Greedy', 1), /too many/, 'each tick a minute counts')

@@ -306,7 +306,6 @@ t.test('mistakes in values are rejected, and the message names them', needs('hel
     [{ brokers: { storage: { size: '100GB' } } }, /size/],
     [{ extraGroups: { proxy: {} } }, /extraGroups/],
     [{ proxies: { ingress: { enabled: true } } }, /needs a host/],
-    [{ brokers: { oneEachNode: true } }, /use onePerNode/],
     [{ brokers: { drain: true }, hooks: { enabled: false } }, /drain needs hooks/],
     [{ brokers: { drain: true, replicas: 0 }, extraGroups: { b: {} } }, /extraGroups.b.replicas/],
     [{ tls: { existingSecret: 'mine' } }, /tls.enabled=true/],

@@ -50,7 +50,7 @@ const HELLO: Hello = {
   configurationVersion: 0,
   memberRole: 0,
   raftAddress: '',
-  segmentBytes: 0,
+  segmentBytes: 1024 * 1024,
   processId: '',
   aliveMs: 0,
   settings: '',
@@ -139,7 +139,7 @@ t.test('peers that may connect to a node', async t => {
     const cases: [Partial<Hello>, number | null, RegExp][] = [
       [{ group: 'Other' }, WireRejectCode.group, /group Other/],
       [{ protocol: 9 }, WireRejectCode.protocol, /protocol 9/],
-      [{ capabilities: 39 }, WireRejectCode.protocol, /upgrade all members to 0\.3\.0 first/],
+      [{ capabilities: 1063 }, WireRejectCode.protocol, /upgrade all members to 0\.5\.0 first/],
       [{ nodeId: other, clusterId: 'beef' }, null, /group beef/],
       [{ nodeId: 'n9' }, null, /n9 is not a member/],
       [{ nodeId: node.id }, null, /not the node that was expected/],

@@ -22,9 +22,6 @@
 }}
 {{- if first . }}{{ fail (last .) }}{{ end }}
 {{- end }}
-{{- range concat (list $values.brokers $values.nameServers $values.proxies $values.mqtt $values.amqp $values.console) (values $values.extraGroups) }}
-{{- if hasKey (. | default dict) "oneEachNode" }}{{ fail "oneEachNode was renamed: use onePerNode" }}{{ end }}
-{{- end }}
 {{- range $values.users }}
 {{- if has .name (list $values.auth.adminUser $values.auth.innerUser) }}
 {{- fail (printf "users: %s is an account of auth, whose Secret has its password" .name) }}

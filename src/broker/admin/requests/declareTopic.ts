@@ -18,7 +18,7 @@ import type { Caller, Handlers } from '../../core/handler.ts'
 import type { DeliveryContext } from '../../features/delivery/context.ts'
 import { parseAttributeChanges } from './attributes.ts'
 import { changeFailed, invalidParameter } from './rejections.ts'
-import { requireFeatures, topicRejection, topicSettingsOf } from './topicSettings.ts'
+import { topicRejection, topicSettingsOf } from './topicSettings.ts'
 
 /** Maximum number of queues of a declared topic, unless `defaultTopicQueueNums` is higher. */
 const DECLARED_QUEUES_MAX = 64
@@ -91,7 +91,6 @@ async function create(
   const usage = broker.quotas.of(caller.account)
   const overQuota = usage && broker.quotas.claim(usage, 'topics', topicName)
   if (overQuota !== null) return response(overQuota.code, overQuota.remark)
-  await requireFeatures(term, settings)
   term.throwIfEnded()
   return await topics.ensure(settings, caller.address)
 }

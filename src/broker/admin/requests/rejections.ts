@@ -6,7 +6,6 @@ import {
   topicProblemText,
   Version
 } from '../../../protocol/index.ts'
-import { UpgradeRequiredError } from '../../../store/index.ts'
 import { LimitReachedError, PlacementError } from '../../metadata/topics/index.ts'
 import { AttributeError } from './attributes.ts'
 
@@ -43,17 +42,10 @@ export function systemError(remark: string): RemotingCommand {
   return response(ResponseCode.SYSTEM_ERROR, remark)
 }
 
-/**
- * Returns the response for a reached limit, a placement, an outdated member or a bad attribute.
- * Rethrows other errors.
- */
+/** Returns the response for a reached limit, a placement or a bad attribute. Rethrows others. */
 export function changeFailed(error: unknown): RemotingCommand {
   if (error instanceof PlacementError) return response(error.responseCode, error.message)
-  if (
-    error instanceof LimitReachedError ||
-    error instanceof UpgradeRequiredError ||
-    error instanceof AttributeError
-  )
+  if (error instanceof LimitReachedError || error instanceof AttributeError)
     return systemError(error.message)
   throw error
 }

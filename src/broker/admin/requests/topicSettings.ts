@@ -27,12 +27,7 @@ import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { Placements } from '../../features/clusterMetadata/placements.ts'
 import type { DeliveryContext } from '../../features/delivery/context.ts'
 import { recordRedelivery } from '../../features/pop/leasedGroups.ts'
-import {
-  isLiteParent,
-  LimitReachedError,
-  queueCount,
-  TOPIC_QUEUES_MAX
-} from '../../metadata/topics/index.ts'
+import { LimitReachedError, queueCount, TOPIC_QUEUES_MAX } from '../../metadata/topics/index.ts'
 import {
   AttributeError,
   type AttributeRules,
@@ -190,7 +185,6 @@ export async function putTopic(
     // segment.
     if (present !== undefined && !isStatic(settings))
       await initNewQueueOffsets(term, present, settings, broker)
-    await requireFeatures(term, settings)
     // Its groups continue at their offsets, which lag the keys that have advanced.
     if (isOrderedByKey(present?.attributes) && !isOrderedByKey(settings.attributes))
       for (const group of broker.store.tables.groupsOf(settings.topicName))
@@ -205,13 +199,6 @@ export async function putTopic(
     by: caller.address
   })
   await placements.record(settings.topicName, true)
-}
-
-/** Raises the feature level to what a topic needs. Rejects like `FeatureLevel.require`. */
-export async function requireFeatures(term: LeaderTerm, settings: TopicSettings): Promise<void> {
-  if (isLiteParent(settings)) await term.requireFeature('lightQueues')
-  if (isOrderedByKey(settings.attributes)) await term.requireFeature('orderByKey')
-  if (isCompacted(settings.attributes)) await term.requireFeature('compaction')
 }
 
 /**

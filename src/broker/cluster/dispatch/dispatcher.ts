@@ -12,7 +12,7 @@ import {
 } from '../../../protocol/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
 import type { Connection, FailedAt, RequestHandler } from '../../../remoting/index.ts'
-import { StoreError, UpgradeRequiredError } from '../../../store/index.ts'
+import { StoreError } from '../../../store/index.ts'
 import { clientOf, originOf, respondTo } from '../../core/caller.ts'
 import type { Caller, Handler, HandlerResult } from '../../core/handler.ts'
 import { directCaller, markNotLeader, unwrapForwarded } from '../../core/members/mark.ts'
@@ -318,11 +318,7 @@ export class Dispatcher {
     caller: Caller,
     error: unknown
   ): RemotingCommand | null {
-    if (
-      error instanceof LimitReachedError ||
-      error instanceof UpgradeRequiredError ||
-      error instanceof StoreError
-    )
+    if (error instanceof LimitReachedError || error instanceof StoreError)
       return response(ResponseCode.SYSTEM_ERROR, error.message)
     if (!(error instanceof NotLeaderError) || handler.receiver !== 'leader') throw error
     return this.#forwardToLeader(handler, request, caller)

@@ -202,7 +202,7 @@ class GroupSync {
     const { store, config } = this.#broker
     const { brokerName } = config.settings
     const { logId } = store.raft.status()
-    // 0.4.0 saves no log id, and the other groups restore only the record at a new name server.
+    // The other groups restore only the record at a new name server, and not the log id.
     const hasFormerRecord = records.has(brokerName) && !STORED_GROUPS.has(store.tables, brokerName)
     if (hasFormerRecord || (firstLogIds.get(brokerName) ?? logId) !== logId)
       await leapOverFormerLog(this.#broker, this.#term)

@@ -126,7 +126,6 @@ export class Secrets {
 
   /** Encrypts new secrets with this key from now on. */
   async activate(term: LeaderTerm, keyId: string): Promise<void> {
-    await term.requireFeature('encryptedSecrets')
     await this.#mutex.run(() => term.execute(ENCRYPTION.put(ACTIVE, keyId), CLUSTER))
   }
 

@@ -19,8 +19,6 @@ export function clusterStep(broker: AdminContext): DrainStep {
       if (state === 'empty') return []
       if (targets.length === 0)
         return [unmet('', 'refuse', 'this is the last writable group of its cluster')]
-      if (!broker.store.featureLevel.has('drain'))
-        return [unmet('', 'refuse', 'its feature level is too low: run upgradeFeatureLevel')]
       if (state === 'fenced') return []
       const draining = [...recordedGroups(broker)]
         .filter(([, record]) => record.state === 'fenced')
@@ -49,7 +47,7 @@ async function probe({ otherGroups }: AdminContext, name: string): Promise<Debt[
   try {
     const { code, remark } = (await otherGroups.invoke(name, command, { signs: true }))!
     if (code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
-      return [unmet(name, 'refuse', 'it runs an older version: upgrade it')]
+      return [unmet(name, 'refuse', 'it runs RocketMQ, which cannot take over')]
     if (code === ResponseCode.NO_PERMISSION)
       return [unmet(name, 'refuse', `it rejects innerClientAuthenticationCredentials: ${remark}`)]
     return code === ResponseCode.SUCCESS ? [] : [unmet(name, 'wait', remark ?? `code ${code}`)]

@@ -24,7 +24,7 @@ const NAME_BYTES_MAX = 255
 const OFFSETS_BYTES = 26
 const OFFSET_BYTES = 16
 
-/** The group's first leader has yet to raise the feature level. Clients retry this code. */
+/** The group's first leader has yet to commit `beginLight`. Clients retry this code. */
 const LMQ_DISABLED: SendRejection = {
   code: ResponseCode.SYSTEM_ERROR,
   remark: 'light queues are not in use yet, try again'

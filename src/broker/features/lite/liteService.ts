@@ -1,4 +1,4 @@
-import type { TopicSettings } from '../../../store/index.ts'
+import { CLUSTER, type TopicSettings } from '../../../store/index.ts'
 import type { PullStage } from '../../core/consumeHooks.ts'
 import type { MetricFamilies } from '../../core/families.ts'
 import type { Handlers } from '../../core/handler.ts'
@@ -15,6 +15,7 @@ import { queuesOf, Subscribers } from './subscribers.ts'
 import { LiteSubscriptions } from './subscriptions.ts'
 
 const CLEARED_AT_ONCE = 5_000
+const BEGIN_RETRY_MS = 1_000
 
 /**
  * Lite topics (5.5): light message queues under a parent topic; a broker can have a million. All
@@ -59,6 +60,11 @@ export class LiteService implements LightUse {
     this.#subscribers.stop()
     this.#subscribers = subscribers
     this.#expiry.lead(term)
+    const begin = (): void => {
+      if (this.#broker.store.tables.light.isOn) return
+      term.execute({ type: 'beginLight' }, CLUSTER).catch(() => term.after(BEGIN_RETRY_MS, begin))
+    }
+    begin()
     term.onApplied(
       { kinds: ['lightArrivals', 'offsetsBack', 'takenOver'] },
       ({ lightArrivals, offsetsBack, takenOver }) => {

@@ -124,7 +124,6 @@ export class LiteSubscriptions {
     const problem = change.liteTopicSet.find(name => !isLiteTopicName(name))
     if (problem !== undefined)
       return response(ResponseCode.INVALID_PARAMETER, `the lite topic [${problem}] is illegal`)
-    await term.requireFeature('lightQueues')
     const subscriber = this.#subscribers().of(group, clientId)
     subscriber.seenMs = this.#broker.platform.clock.monotonicMs()
     subscriber.recordSender(clientId, sender.user, caller)

@@ -326,7 +326,7 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Del
       if (splits) inFlight.split(checkpoint, offset)
       const isJob = checkpoint.holder !== undefined || checkpoint.failure !== undefined
       const more = change.suspends ? 0 : (change.failures ?? undefined)
-      // A job keeps its earlier failures. Workers of 0.3.0 return it with this request.
+      // A job keeps its earlier failures.
       const failures = isJob ? checkpoint.failures - 1 + (more ?? 1) : more
       const returned = { destination: 'queue', failure: change.failure ?? undefined } as const
       const to = { popTime, invisibleMs, failures, gateway, ...(isJob && !keepsHandle && returned) }

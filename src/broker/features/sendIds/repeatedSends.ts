@@ -43,7 +43,6 @@ export class RepeatedSends {
    * with a deduplication key are only here: if one is evicted, its successor is sent again.
    */
   readonly #accepted = new Float64Array(2 * ACCEPTED_SLOTS)
-  #binds: boolean = false
 
   constructor(broker: Needs, path: Responder) {
     this.#broker = broker
@@ -61,11 +60,9 @@ export class RepeatedSends {
     })
   }
 
-  /** Binds the id of a header that was just read to an account. Leaders of 0.4.0 do not. */
+  /** Binds the id of a header that was just read to an account. */
   bind(header: SendHeader, account: string): void {
-    if (header.producerId === 0) return
-    this.#binds ||= this.#broker.store.featureLevel.has('boundSendIds')
-    if (this.#binds) bindSendId(header, account)
+    if (header.producerId !== 0) bindSendId(header, account)
   }
 
   /** Returns whether an earlier attempt of the send is pending or stored. */

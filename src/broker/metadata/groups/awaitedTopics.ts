@@ -33,11 +33,6 @@ export function hasUnrecordedSubscriptions(store: Store, group: string): boolean
   return isPreSubscribed(store, group, ANY_TOPIC)
 }
 
-/** Makes a group start at the oldest message wherever it has no offset. Rejects like `execute`. */
-export async function preSubscribeToAll(term: LeaderTerm, group: string): Promise<void> {
-  await term.execute(PRE_SUBSCRIPTIONS.put(`${ANY_TOPIC}@${group}`, true), { group })
-}
-
 /** Records pre-subscriptions, within each account's share of their limit. */
 export class PreSubscriber {
   readonly #store: Store

@@ -27,13 +27,11 @@ export function groupCleanup(broker: Needs): Feature {
 
 /** Removes expired locks, and expired offsets of removed groups. Rejects like `term.execute`. */
 export async function cleanUp(term: LeaderTerm, broker: Needs): Promise<void> {
-  const { tables, raft, queues, featureLevel } = broker.store
+  const { tables, raft, queues } = broker.store
   const yielder = new Yielder(broker.platform.clock)
   for (const group of [...tables.lockBytes.owners()])
     if (!tables.hasLocks(group, raft.timeMs()))
       await term.execute({ type: 'lockQueues', group, clientId: '', queues: [] }, { group })
-  // 0.4.0 ignores the marks, and would start such a group at the newest message.
-  if (!featureLevel.has('expiredOffsets')) return
   for (const [pair, offsets] of tables.offsets) {
     await yielder.step(1)
     const topic = pair.slice(0, pair.indexOf('@'))

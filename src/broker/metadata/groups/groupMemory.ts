@@ -10,7 +10,6 @@ import {
 import type { CoreContext } from '../../core/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { type FairLimit, STATE_FULL } from '../../core/limits/index.ts'
-import { hasUnrecordedSubscriptions, preSubscribeToAll } from './awaitedTopics.ts'
 import { OffsetMarks } from './expiredOffsets.ts'
 
 type Needs = Pick<CoreContext, 'platform' | 'store' | 'term' | 'limits'>
@@ -30,8 +29,6 @@ export class GroupMemory {
   readonly #broker: Needs
   readonly #offsets: FairLimit
   readonly #locks: FairLimit
-  /** Stored groups whose commit was rejected, and that lack the mark which 0.4.0 reads. */
-  readonly #unmarkedGroups = new Set<string>()
   /** The term that is writing marks, or waits to retry that. */
   #writer: LeaderTerm | null = null
 
@@ -67,11 +64,7 @@ export class GroupMemory {
   /** Returns whether the group has an offset in the queue, or may commit one. */
   admitsOffset(queue: GroupQueue): boolean {
     if (this.#fitsOffset(queue)) return true
-    const { store } = this.#broker
-    const { group, topic } = queue
-    if (store.tables.groups.has(group) && !hasUnrecordedSubscriptions(store, group))
-      this.#unmarkedGroups.add(group)
-    this.#mark(group, topic)
+    this.#mark(queue.group, queue.topic)
     return false
   }
 
@@ -103,18 +96,9 @@ export class GroupMemory {
 
   /** Writes the pending marks, and retries that until the term ends. */
   async writeMarks(term: LeaderTerm): Promise<void> {
-    const { store } = this.#broker
     this.#writer = term
     try {
-      while (this.marks.hasPending || this.#unmarkedGroups.size > 0) {
-        await this.marks.flush(term)
-        const writes = [...this.#unmarkedGroups].map(async group => {
-          // This mark exists no longer than the group's settings.
-          if (store.tables.groups.has(group)) await preSubscribeToAll(term, group)
-          this.#unmarkedGroups.delete(group)
-        })
-        await Promise.all(writes)
-      }
+      while (this.marks.hasPending) await this.marks.flush(term)
       if (this.#writer === term) this.#writer = null
     } catch {
       term.after(RETRY_MS, () => void this.writeMarks(term))

@@ -88,7 +88,7 @@ export class SendResponses {
     return response(code, remark, { ...fields, ...this.#fields })
   }
 
-  /** Clients recognize the first two words, with which 0.4.0 rejects any predecessor. */
+  /** Clients recognize the first two words. */
   outOfSequence(): RemotingCommand {
     return this.error(ResponseCode.SYSTEM_ERROR, 'sendId must follow that of an accepted send')
   }

@@ -11,11 +11,11 @@ import { withFailoverRetries } from '../../cluster/failoverRetries.ts'
 import { asError } from '../../errors.ts'
 import { rethrowAsTimeout } from '../../pop/ackBatcher.ts'
 import { reportShortenedDelay } from '../../pop/delayLimit.ts'
-import type { Lease, PopLeases } from '../../pop/popLeases.ts'
+import type { PopLeases } from '../../pop/popLeases.ts'
 import type { OutcomesCall, OutcomesResult, PoppedMessage } from '../../read/pop.ts'
 import type { ConsumerGroup } from '../group.ts'
 import { ACK_WITHIN_MS } from '../keyed/heldMessages.ts'
-import { deadLetter, reportDeadLetter, retryDelayMs } from '../sendBack.ts'
+import { reportDeadLetter } from '../sendBack.ts'
 
 /** How a lease ends. See `JobOutcome`. */
 export interface Outcome {
@@ -29,7 +29,6 @@ export const RELEASED: Outcome = { kind: 'RELEASED', delayMs: 0, failure: null }
 
 interface Job extends Pick<PoppedMessage, 'handle' | 'queue'> {
   readonly message: PoppedMessage
-  readonly lease: Lease
 }
 
 /** Jobs of one lease with the same outcome. */
@@ -137,8 +136,8 @@ export class Outcomes {
         await withFailoverRetries(instance, this.#topic, ACK_WITHIN_MS, () =>
           this.#send(call).catch(rethrowAsTimeout)
         )
-      if (call.result !== null) this.#report(ended, call.result)
-      else await Promise.all(ended.flatMap(each => each.jobs.map(job => this.#endOne(job, each))))
+      if (call.result === null) throw new Error('the broker has not confirmed the outcomes')
+      this.#report(ended, call.result)
     } catch (error) {
       const messages = ended.reduce((sum, { jobs }) => sum + jobs.length, 0)
       const fields = { group: options.group, topic: this.#topic, messages }
@@ -156,19 +155,6 @@ export class Outcomes {
         for (const { message } of jobs) reportDeadLetter(this.#group, message, outcome.failure)
       else if (outcome.delayMs > delayMsMax)
         reportShortenedDelay(instance, options.group, outcome.delayMs, delayMsMax)
-  }
-
-  /** Ends a lease with RocketMQ's requests, because a broker of 0.3.0 has ignored its outcome. */
-  async #endOne({ message, lease }: Job, { outcome }: Ended): Promise<void> {
-    const { kind, failure } = outcome
-    const retryAfterMs = outcome.delayMs < 0 ? null : outcome.delayMs
-    const retry = { delayLevel: kind === 'DEAD' ? -1 : 0, retryAfterMs, failure }
-    const failures = kind === 'RETRY' || kind === 'DEAD' ? 1 : 0
-    const delayMs = failures === 0 ? outcome.delayMs : retryDelayMs(this.#group, message, retry)
-    if (kind === 'DONE' || (delayMs === null && (await deadLetter(this.#group, message, failure))))
-      return await this.#leases.acknowledgeAndWait(lease.delivery)
-    const how = { delayMs: delayMs ?? 0, failures, failure, retryMs: ACK_WITHIN_MS }
-    this.#leases.release(lease.delivery, how)
   }
 }
 

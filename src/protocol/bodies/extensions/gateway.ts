@@ -152,14 +152,14 @@ export const GatewayStored = bean('GatewayStored', {
   refused: list(bean('GatewayRefusal', { at: integer(), code: integer(), reason: text() })),
   /** Changes that did not apply, by their index, with the current value. */
   conflicts: list(bean('GatewayConflict', { at: integer(), value: optional(text()) })),
-  /** Names the epoch of the log. Only for requests without messages; missing from 0.4.0. */
+  /** Names the epoch of the log. Only for requests without messages. */
   logEpoch: optional(text()),
   /** Number of trailing changes that must be sent again because the response was full. */
   left: integer(),
   /** Whether sessions take so much space that gateways should add no more. */
   full: boolean(),
-  /** Free capacity for sessions, in bytes; missing from older brokers. */
-  free: optional(integer()),
+  /** Free capacity for sessions, in bytes. */
+  free: integer(),
   /** Accounts that exceed a quota, and how long their next message to a topic should wait. */
   slowed: list(bean('GatewaySlowed', { account: text(), topic: text(), ms: integer() })),
   /** Accounts of the changes that have filled their storage. */
@@ -173,7 +173,7 @@ export const GatewayQuery = bean('GatewayQuestion', {
   keys: list(text()),
   /** Last key of the previous page; missing for the first. */
   after: optional(text()),
-  /** MQTT topic filter for the keys of a page of retained messages. Brokers of 0.4.0 ignore it. */
+  /** MQTT topic filter for the keys of a page of retained messages. */
   filter: optional(text()),
   /** Size at which a page should end, if less than the broker's limit. */
   pageBytes: optional(integer()),

@@ -29,7 +29,7 @@ const raftMemberInfoFields = {
   syncMs: optional(integer()),
   /** Round-trip time to it, including the wait behind entries, ms; missing if unknown. */
   roundTripMs: optional(integer()),
-  /** Time for which it gets no leadership because its terms failed, ms; missing before 0.3.0. */
+  /** Time for which it gets no leadership because its terms failed, ms. */
   backoffMs: optional(integer()),
   /** The reason why either side rejects the connection; empty if it is connected or unreachable. */
   problem: text(),
@@ -65,7 +65,7 @@ const raftStatusBodyFields = {
   /** The reason why there is no leader, as far as this node can see; empty while there is one. */
   leaderless: text(),
   leaderAddr: text(),
-  /** The election timeout in effect, ms; missing before 0.3.0. */
+  /** The election timeout in effect, ms. */
   electionTimeoutMs: optional(integer()),
   /** Indexes of entries: `appliedIndex` <= `commitIndex` <= `lastIndex`. */
   appliedIndex: integer(),

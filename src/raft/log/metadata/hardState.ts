@@ -98,7 +98,7 @@ function decode(payload: Buffer): StoredState {
   if (version !== PAYLOAD_VERSION) {
     const isOlder = version < PAYLOAD_VERSION
     throw new UnusableLogError(
-      `the log was written by ${isOlder ? 'an older' : 'a newer'} version (layout ${version}, this one supports ${PAYLOAD_VERSION}): ${isOlder ? 'start it once with 0.3.0' : 'start the newer version'}`
+      `the log was written by ${isOlder ? 'an older' : 'a newer'} version (layout ${version}, this one supports ${PAYLOAD_VERSION}): ${isOlder ? 'start it once with 0.3.0, and then with 0.5.0' : 'start the newer version'}`
     )
   }
   const segmentBytes = r.number()

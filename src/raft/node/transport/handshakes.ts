@@ -173,7 +173,7 @@ export class Handshakes {
    */
   #checkSegments({ nodeId, segmentBytes }: Hello): HandshakeRejection | null {
     const own = this.#options.segmentBytes
-    if (segmentBytes === 0 || segmentBytes === own) return null
+    if (segmentBytes === own) return null
     const remark = `mappedFileSizeCommitLog is ${segmentBytes} at ${nodeId} and ${own} at ${this.#options.selfId}, and must be the same at all members: start the one that differs with the others' value and an empty store`
     return { code: WireRejectCode.setting, remark }
   }
@@ -243,9 +243,9 @@ export function factsOf(hello: Hello): HelloFacts {
   }
 }
 
-/** Rejects versions before 0.3.0, which would misread commands and offsets. */
+/** Rejects versions before 0.5.0, which cannot apply a log at feature level 4. */
 function checkVersion({ nodeId, capabilities }: Hello): HandshakeRejection | null {
   if ((capabilities & Capability.base) === Capability.base) return null
-  const remark = `${nodeId} runs a version before 0.3.0: upgrade all members to 0.3.0 first`
+  const remark = `${nodeId} runs a version before 0.5.0: upgrade all members to 0.5.0 first`
   return { code: WireRejectCode.protocol, remark }
 }

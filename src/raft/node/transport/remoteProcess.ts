@@ -38,7 +38,6 @@ export function areBothRunning(
   incoming: RemoteProcess,
   nowMs: number
 ): boolean {
-  if (known.processId === '' || incoming.processId === '') return false
   return known.processId !== incoming.processId && nowMs - known.lastSeenMs < PING_TIMEOUT_MS
 }
 

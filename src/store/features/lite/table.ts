@@ -57,10 +57,7 @@ export const lightTable = {
   }),
   view: ({ light }): { readonly light: LightView } => ({ light }),
   commands: {
-    /**
-     * From here on, messages are added to the light message queues that they name. Members that do
-     * not support those halt here, rather than lose them.
-     */
+    /** From here on, messages are added to the light message queues that they name. */
     beginLight: command({ number: 50, apply: begin }),
     lightSubscribe: command({ number: 51, apply: subscribe }),
     lightDrop: command({ number: 52, apply: drop })

@@ -90,7 +90,6 @@ export const popOrderTable = {
     popOrderTake: command({ number: 43, apply: take }),
     popOrderAck: command({ number: 44, apply: acknowledge }),
     popOrderChange: command({ number: 45, apply: change }),
-    /** These two need no gate: a light message queue exists only from its feature level on. */
     lightTakes: command({ number: 47, apply: applyLightPops }),
     lightAcks: command({ number: 48, apply: acknowledgeLight })
   },

@@ -1,7 +1,6 @@
 /**
  * The ids of sends, in the log and in memory. An entry lists those of its messages in its last
- * command, an empty offset commit. Older versions ignore the rest of that, so ids need no feature
- * level.
+ * command, an empty offset commit.
  *
  *   (u48 producer id · u48 sequence · u32 offset in the entry's body · u16 messages) …
  */

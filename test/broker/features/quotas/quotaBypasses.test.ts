@@ -2,7 +2,6 @@
 
 import t from 'tap'
 import { AccountUsage } from '../../../../src/broker/features/quotas/accountUsage.ts'
-import { RepeatedSends } from '../../../../src/broker/features/sendIds/repeatedSends.ts'
 import { newTopic } from '../../../../src/broker/metadata/topics/index.ts'
 import {
   offsetMessageId,
@@ -140,12 +139,6 @@ t.test('a send id counts only for its account and topic', async t => {
   for (const [at, sender] of [first, second, first, second].entries())
     t.equal(await send(sender, first.name, '7:0'), at % 2)
   t.equal(await send(second, second.name, '7:0'), 0)
-  t.capture(RepeatedSends.prototype, 'bind')
-  t.same(
-    [await send(first, first.name, '8:0'), await send(second, first.name, '8:0')],
-    [2, 3],
-    'also before the feature level'
-  )
 })
 
 t.test("an account that consumes with another's group pays for its commands", async t => {

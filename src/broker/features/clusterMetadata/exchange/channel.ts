@@ -108,7 +108,7 @@ export class Channel {
       const reply = await client.invoke(address, command, TIMEOUT_MS)
       if (reply.code === ResponseCode.NO_PERMISSION) continue
       if (reply.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
-        throw new NoExchangeError('its version shares no metadata: upgrade it', true)
+        throw new NoExchangeError('it runs RocketMQ, which shares no metadata', true)
       if (reply.code !== ResponseCode.SUCCESS) throw new Error(reply.remark ?? `code ${reply.code}`)
       const text = decrypt(this.#keyOf(secret), sent.nonce, String(reply.body))
       if (text === undefined) break

@@ -52,7 +52,6 @@ async function adopt(
     topicName: name,
     attributes: Object.fromEntries(config.attributes)
   }
-  await term.requireFeature('drain')
   const present = topics.find(name)
   const problem = present === undefined ? null : adoptionProblem(broker, present, offered)
   if (problem !== null) return response(ResponseCode.SYSTEM_ERROR, `${name} ${problem}`)
