@@ -18,6 +18,7 @@ import type { Feature } from './core/feature.ts'
 import { type Handler, type Handlers, handlersOf } from './core/handler.ts'
 import type { BrokerAudit } from './features/accounts/audit/index.ts'
 import { KeyActivation, secretRenewals, secretsStatus } from './features/accounts/rotation/index.ts'
+import { steeredSends } from './features/accounts/steering.ts'
 import { assignmentHandlers, requestModeKind } from './features/assignment/index.ts'
 import { CancelService } from './features/cancel/index.ts'
 import { SkippedMessages } from './features/changedFilters/skippedMessages.ts'
@@ -27,6 +28,7 @@ import {
   metadataExchange
 } from './features/clusterMetadata/exchange/index.ts'
 import { Placements, topicPlacements } from './features/clusterMetadata/placements.ts'
+import { CompactedSends } from './features/compaction/compaction.ts'
 import { CompletionService } from './features/completion/index.ts'
 import { RecurringJobs } from './features/cron/index.ts'
 import { deduplicationStep } from './features/deduplication/holdLog.ts'
@@ -47,14 +49,18 @@ import {
 } from './features/drain/index.ts'
 import { FailedMessages } from './features/failed/index.ts'
 import { FollowerReads } from './features/followerReads/followerReads.ts'
+import { divertedSends } from './features/forwarding/divertedSends.ts'
 import { gatewayHandlers } from './features/gateways/index.ts'
 import { KeyedMode } from './features/keyed/index.ts'
 import { LiteService } from './features/lite/index.ts'
 import { ConcurrentMode, OrderedMode, pinnedPops } from './features/pop/index.ts'
+import { prioritySends } from './features/priorities/priorities.ts'
 import { type Quotas, quotas } from './features/quotas/index.ts'
 import { requestReplyHandlers } from './features/reply/index.ts'
 import { consumerSendBack, RepeatedRequests, resendMessage } from './features/retry/index.ts'
+import { RepeatedSends } from './features/sendIds/repeatedSends.ts'
 import type { Sites } from './features/sites/index.ts'
+import { SlaveAckWaiter } from './features/slaves/index.ts'
 import { sqlFilters } from './features/sqlFilter/index.ts'
 import { staticTopics } from './features/staticTopics/feature.ts'
 import { TimerService, timedMessages } from './features/timers/index.ts'
@@ -100,7 +106,8 @@ export function createFeatures(
 ): Features {
   const { secrets, access, offsets } = broker
   const sends = new SendPath(broker, member.acceptsNewWrites)
-  const jobs = new JobSends(broker, sends)
+  const copies = SlaveAckWaiter.of(broker)
+  const jobs = new JobSends(broker, sends, copies)
   const pulls = new PullPath(broker)
   const timers = new TimerService(broker)
   const pops = new PopService(broker)
@@ -153,8 +160,15 @@ export function createFeatures(
     }),
     requests(broker.sites.handlers()),
     // produce
-    sending(sends, jobs.sendWithKey),
-    { ...requests(jobs.handler), drain: [deduplicationStep(broker)] },
+    sending(sends),
+    new RepeatedSends(broker, sends),
+    copies ?? {},
+    { send: divertedSends(broker, sends.validator) },
+    { send: steeredSends(broker.gate) },
+    { send: new CompactedSends(broker) },
+    // Precedes the stages that record a message's queue in its properties.
+    { send: prioritySends },
+    { ...requests(jobs.handler), send: jobs.send, drain: [deduplicationStep(broker)] },
     requests(requestReplyHandlers(sends, broker.limits, broker.platform.memory)),
     transactions(broker, stored => cancellations.hide(stored)),
     { lead: term => void term.hold(new FailedMessages(broker, term, sends.validator)) },
@@ -168,7 +182,7 @@ export function createFeatures(
     new FollowerReads(broker),
     new SkippedMessages(broker),
     sqlFilters(broker.filters),
-    staticTopics(broker),
+    staticTopics(broker, sends.validator),
     pops,
     concurrent,
     keyed,
@@ -205,6 +219,7 @@ export function createFeatures(
     // Must be last: it registers this broker as leader, after which clients connect.
     initialState(broker, member)
   ]
+  sends.install(all)
   for (const kind of all.flatMap(({ metadata = [] }) => metadata))
     broker.clusterMetadata.kinds.set(kind.name, kind)
   return {
@@ -222,6 +237,6 @@ export function createFeatures(
       return families.list
     },
     isPopping: group => pops.isServing(group),
-    lacksSlave: () => sends.copies?.lacksSlave === true
+    lacksSlave: () => copies?.lacksSlave === true
   }
 }

@@ -2,6 +2,8 @@ import type { RaftStatus } from '../../raft/index.ts'
 import type { Connection } from '../../remoting/index.ts'
 import type { MetadataKind } from '../features/clusterMetadata/index.ts'
 import type { DrainStep } from '../features/drain/step.ts'
+import type { SendWaiter } from '../produce/send/waiters.ts'
+import type { SendIds, SendStage } from '../produce/stages.ts'
 import type { ConsumeFeature } from './consumeHooks.ts'
 import type { CoreContext } from './context.ts'
 import type { MetricFamilies } from './families.ts'
@@ -34,6 +36,15 @@ export interface Feature<Context = CoreContext> extends ConsumeFeature {
   roleChanged?(status: RaftStatus): void
   /** Clears the state of a client's closed connection. */
   closed?(connection: Connection): void
+  /** Its part in the sends to some topics, or of messages with some properties. */
+  readonly send?: SendStage
+  /** Recognizes the retries of sends. At most one feature has it. */
+  readonly sendIds?: SendIds
+  /**
+   * Sees the response to each stored send, and may change its code. Returns true if it calls
+   * `respond` later. At most one feature has it.
+   */
+  holdsResponse?(send: SendWaiter, respond: (send: SendWaiter) => void): boolean
   /** Its messages that pin old segments of the log. */
   readonly pinned?: PinnedMessages
   /** Its kinds of cluster metadata. */

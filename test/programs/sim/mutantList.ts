@@ -97,7 +97,7 @@ function guess(id: string, bug: string, fault: string, condition: string): Mutan
       });`
     ),
     before(
-      'this.arrived(waiter);',
+      'if (!this.arrived(waiter, target))',
       `const key = /UNIQ_KEY.(\\w+)/.exec(source.toString('latin1', at, at + bytes));
       if (key !== null && waiter.sendId === null) {
         const earlier = sends.get(key[1] + body);

@@ -4,8 +4,8 @@ import type { MemberStatus } from '../../../raft/index.ts'
 import type { LossCause } from '../../../store/index.ts'
 import type { ClusterContext } from '../../cluster/context.ts'
 import { fullDiskText } from '../../core/fullDisk.ts'
+import { compactedBytesFree, compactedBytesMax } from '../../features/compaction/compaction.ts'
 import { topRetainedUsage, topSessionUsage } from '../../features/gateways/index.ts'
-import { compactedBytesFree, compactedBytesMax } from '../../produce/validation/index.ts'
 import { backupAgeMs } from './backups.ts'
 import {
   clientCertificates,

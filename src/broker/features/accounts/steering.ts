@@ -8,12 +8,23 @@ import {
   MessageProperty,
   ProtocolError,
   PUB,
-  type SendHeader,
   SUB
 } from '../../../protocol/index.ts'
 import type { Gate } from '../../core/access.ts'
-import type { PropertyScan } from '../../produce/validation/propertyScan.ts'
+import { clientOf } from '../../core/caller.ts'
+import type { PendingSend, SendStage } from '../../produce/stages.ts'
+import { type PropertyScan, Selector } from '../../produce/validation/propertyScan.ts'
 import { ILLEGAL, type SendRejection } from '../../produce/validation/rejection.ts'
+
+/** Checks the destinations that a client names in the properties of a message. */
+export function steeredSends(gate: Gate): SendStage {
+  return {
+    appliesTo: ({ topicName }) => isGroupTopic(topicName),
+    selectedBy: Selector.lightQueue,
+    check: ({ properties, sender }, { topicName }) =>
+      sender === null ? null : destinationRejection(properties, topicName, sender, gate)
+  }
+}
 
 /**
  * Returns why the sender may not use the destinations in the scanned properties, or null if it may.
@@ -24,13 +35,14 @@ import { ILLEGAL, type SendRejection } from '../../produce/validation/rejection.
  *
  * REAL_TOPIC and REAL_QID need no check: the broker appends its own, and the last ones count.
  */
-export function destinationRejection(
+function destinationRejection(
   scan: PropertyScan,
   topic: string,
   sender: Sender,
   gate: Gate
 ): SendRejection | null {
-  const denial = gate.isOn ? gate.checkPermissions(sender, needsOf(scan, topic)) : null
+  if (!gate.isOn || (scan.dispatch === '' && !isGroupTopic(topic))) return null
+  const denial = gate.checkPermissions(sender, needsOf(scan, topic))
   return denial === null ? null : { code: denial.code, remark: denial.remark ?? '' }
 }
 
@@ -40,17 +52,17 @@ export function destinationRejection(
  */
 export function forwardRejection(
   scan: PropertyScan,
-  { topic, properties, batch }: SendHeader,
-  body: Buffer,
-  sender: Sender,
+  { request, caller, header }: PendingSend,
   gate: Gate
 ): SendRejection | null {
   if (!gate.isOn) return null
-  const check = (source: Buffer, start: number, end: number): SendRejection | null => {
-    if (!scan.scan(source, start, end - start)) return ILLEGAL
-    const isRouted = scan.dispatch !== '' || isGroupTopic(topic)
-    return isRouted ? destinationRejection(scan, topic, sender, gate) : null
-  }
+  const { topic, properties, batch } = header
+  const sender = clientOf(request, caller)
+  const body = request.body ?? Buffer.alloc(0)
+  const check = (source: Buffer, start: number, end: number): SendRejection | null =>
+    scan.scan(source, start, end - start)
+      ? destinationRejection(scan, topic, sender, gate)
+      : ILLEGAL
   let rejection = check(properties, 0, properties.length)
   if (!batch) return rejection
   try {

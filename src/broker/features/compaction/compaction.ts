@@ -1,15 +1,19 @@
 import {
   ByteRange,
   findProperty,
+  isCompacted,
   MessageProperty,
   PROPERTIES_BYTES_MAX,
   ResponseCode,
   TOMBSTONE
 } from '../../../protocol/index.ts'
+import type { TopicSettings } from '../../../store/index.ts'
 import { hasTombstoneMark } from '../../../store/index.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import type { ProduceContext } from '../../produce/context.ts'
-import { encodePair, type PropertyScan } from '../../produce/validation/propertyScan.ts'
+import type { SendStage } from '../../produce/stages.ts'
+import type { NewMessage } from '../../produce/validation/index.ts'
+import { encodePair } from '../../produce/validation/propertyScan.ts'
 import { BUSY, ILLEGAL, type SendRejection } from '../../produce/validation/rejection.ts'
 
 type Needs = Pick<ProduceContext, 'config' | 'store'>
@@ -56,7 +60,7 @@ export function compactedBytesFree(broker: Needs, topic: string): number {
 }
 
 /** Checks messages for compacted topics. */
-export class CompactionValidator {
+export class CompactedSends implements SendStage {
   readonly #broker: Needs
   readonly #limit: FairLimit
   readonly #waiting: FairLimit
@@ -79,16 +83,13 @@ export class CompactionValidator {
     })
   }
 
-  /**
-   * Returns why the scanned message is rejected, or null. Marks a message without a body as a
-   * tombstone. `waits` is whether it is a delayed, timer or transactional message.
-   */
-  rejection(
-    topic: string,
-    properties: PropertyScan,
-    bodyBytes: number,
-    waits: boolean
-  ): SendRejection | null {
+  appliesTo({ attributes }: TopicSettings): boolean {
+    return isCompacted(attributes)
+  }
+
+  /** Marks a message without a body as a tombstone. */
+  prepare(message: NewMessage, { topicName: topic }: TopicSettings): SendRejection | null {
+    const { properties, bodyBytes } = message
     const { store } = this.#broker
     const { bytes, length } = properties
     const key = this.#key
@@ -106,7 +107,7 @@ export class CompactionValidator {
     const limit = this.#limit
     if (isBehind) return BUSY
     if (isMarked || bodyBytes === 0) return null
-    if (waits && !this.#waiting.admits(topic))
+    if (message.isDeferred && !this.#waiting.admits(topic))
       return {
         code: ResponseCode.SERVICE_NOT_AVAILABLE,
         remark: this.#waiting.reason(

@@ -11,7 +11,7 @@ import type { CoreContext } from '../../core/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { PinnedMessages } from '../../core/pinned.ts'
 import { GroupActivity } from '../../metadata/groups/index.ts'
-import { compactedBytesFree } from '../../produce/validation/index.ts'
+import { compactedBytesFree } from './compaction.ts'
 
 type Needs = Pick<CoreContext, 'store' | 'storeHost' | 'quotas'>
 

@@ -118,7 +118,7 @@ export class NextMessages {
     topic: TopicSettings,
     requestedQueue: number
   ): MessageInput | SendRejection {
-    const { validator, light } = this.#path
+    const { validator } = this.#path
     const caller = this.#caller
     const { body, flag } = reader
     const encoded = this.#request.body!.subarray(reader.propertiesStart, reader.propertiesEnd)
@@ -138,14 +138,11 @@ export class NextMessages {
       (noLite === null ? null : illegal(noLite)) ??
       topicRejection(topic.topicName, topic, null, priority) ??
       validator.rejection(topic, queueId, caller.address, true) ??
-      validator.senderRejection(topic, clientOf(this.#request, caller), this.#usage) ??
-      validator.check(topic, queueId, false, SENT, this.#usage)
+      validator.check(topic, queueId, SENT, this.#usage, clientOf(this.#request, caller))
     if (rejection !== null) return rejection
-    const lmqNamesAt = light.name(validator.properties, topic)
-    if (typeof lmqNamesAt !== 'number') return lmqNamesAt
     const bornTimestamp = Math.round(this.#broker.store.storeClock.wallMs())
     const head = { flag, sysFlag: 0, bornTimestamp, reconsumeTimes: 0 }
-    const input = validator.copiedInput(topic, head, caller.hostBytes, body, lmqNamesAt)
+    const input = validator.copiedInput(topic, head, caller.hostBytes, body)
     if (!validator.isFenced || input.topic !== topic.topicName) return input
     const { topics } = this.#broker
     const mayBeEndless = topics.holds.closesCycle(topics.find(this.#request.header.topic), topic)

@@ -342,7 +342,7 @@ export class RecurringJobs implements Feature<ScheduleContext> {
     if (!validator.nameSender(accountOf(job) ?? '', usage)) return ILLEGAL
     return (
       validator.rejection(topic, queueId, address, true) ??
-      validator.check(topic, queueId, false, TICK, usage) ??
+      validator.check(topic, queueId, TICK, usage) ??
       validator.copiedInput(topic, head, storeHost, body)
     )
   }

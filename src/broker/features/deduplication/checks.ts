@@ -1,14 +1,11 @@
-import { featureProblem, ResponseCode, type TopicFeature } from '../../../protocol/index.ts'
+import { featureProblem, type TopicFeature } from '../../../protocol/index.ts'
 import type { TopicSettings } from '../../../store/index.ts'
-import type { SendRejection } from '../../produce/validation/index.ts'
+import { illegal, type SendRejection } from '../../produce/validation/index.ts'
 
 /** Maximum length of a recurring job's key or a deduplication key, in characters. */
 const KEY_LENGTH_MAX = 512
 
-/** Returns a rejection that clients do not retry. */
-export function illegal(remark: string): SendRejection {
-  return { code: ResponseCode.MESSAGE_ILLEGAL, remark }
-}
+export { illegal }
 
 export function keyRejection(option: string, key: string): SendRejection | null {
   if (key.length > 0 && key.length <= KEY_LENGTH_MAX && !/\p{Cc}/u.test(key)) return null

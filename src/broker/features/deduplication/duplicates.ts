@@ -7,7 +7,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { Store } from '../../../store/index.ts'
 import type { ProduceContext } from '../../produce/context.ts'
-import { type StoredSend, storedSend } from '../../produce/send/index.ts'
+import { type StoredSend, storedSend } from '../sendIds/storedSend.ts'
 import { findMarker, relocatedName, unreadableError, wasCancelled } from './markers.ts'
 
 /** How long a client may retry its own send, however short its `withinMs` is, in ms. */

@@ -27,9 +27,11 @@ import { CLUSTER } from '../../../store/index.ts'
 import type { Caller, HandlerResult, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { ProduceContext } from '../../produce/context.ts'
-import { type SendPath, type StoredSend, sendWith } from '../../produce/send/index.ts'
-import type { SendRejection } from '../../produce/validation/index.ts'
-import { UNUSABLE_KEY } from '../../produce/validation/rejection.ts'
+import { type SendPath, sendWith } from '../../produce/send/index.ts'
+import type { SendStage } from '../../produce/stages.ts'
+import { Selector, type SendRejection } from '../../produce/validation/index.ts'
+import type { StoredSend } from '../sendIds/storedSend.ts'
+import type { SlaveAckWaiter } from '../slaves/slaveCopies.ts'
 import { recallHandle } from '../timers/recallHandle.ts'
 import { illegal, keyRejection, topicRejection } from './checks.ts'
 import {
@@ -50,6 +52,9 @@ const MS_PER_HOUR = 3_600_000
 const UNIQUE_KEY_NAME = Buffer.from(MessageProperty.UNIQ_KEY)
 
 export const NO_ID = illegal('the message has no UNIQ_KEY')
+const UNUSABLE_KEY = illegal(
+  `${DEDUPLICATION_KEY} needs a single send of a RocketMQ producer: batches, transactions, jobs and gateways do not support it`
+)
 const BAD_MODE = { code: ResponseCode.INVALID_PARAMETER, remark: 'mode must be UNIQUE or DEBOUNCE' }
 
 type JobOptions = Pick<JobHeader, 'topic' | 'priority' | 'deduplicationKey' | 'withinMs' | 'mode'>
@@ -58,6 +63,7 @@ type JobOptions = Pick<JobHeader, 'topic' | 'priority' | 'deduplicationKey' | 'w
 export class JobSends {
   readonly #path: SendPath
   readonly #broker: ProduceContext
+  readonly #copies: SlaveAckWaiter | null
   readonly #marked: MarkedSends
   /** A send must see what earlier sends with the same key have stored. */
   readonly #mutex = new KeyedMutex()
@@ -65,7 +71,8 @@ export class JobSends {
   readonly #header = new JobHeader()
   readonly #range = new ByteRange()
 
-  constructor(broker: ProduceContext, path: SendPath) {
+  constructor(broker: ProduceContext, path: SendPath, copies: SlaveAckWaiter | null) {
+    this.#copies = copies
     this.#broker = broker
     this.#path = path
     this.#marked = new MarkedSends(broker)
@@ -77,13 +84,19 @@ export class JobSends {
     SEND_JOB: (request, caller) => this.#handle(request, caller)
   }
 
+  readonly send: SendStage = {
+    selectedBy: Selector.deduplicationKey,
+    handle: (request, caller) => this.#sendWithKey(request, caller),
+    // A send that can use the key has it removed by now. A consumer's retry is not a new message.
+    check: (_message, { topicName }) => (topicName.startsWith('%') ? null : UNUSABLE_KEY)
+  }
+
   /**
    * Handles a send of a RocketMQ client whose deduplication key is a property. That is not stored,
    * or a consumer that sends the message on would use the key too. Returns null for other sends.
    */
-  readonly sendWithKey = (original: RemotingCommand, caller: Caller): HandlerResult => {
+  #sendWithKey(original: RemotingCommand, caller: Caller): HandlerResult {
     const field = propertiesField(original)
-    if (!fieldText(original, field)?.includes(DEDUPLICATION_KEY)) return null
     const header = new SendHeader()
     sendHeaderFromCommand(original, header)
     const { topic } = header
@@ -184,7 +197,7 @@ export class JobSends {
       await this.#marked.awaitOutcome(name)
       return await task()
     })
-    const { copies } = this.#path
+    const copies = this.#copies
     if (copies === null || reply?.code !== ResponseCode.SUCCESS) return reply
     // The reply acknowledges an earlier message, which no slave of this SYNC_MASTER may have yet.
     const wait = propertiesOfSend(request).get(MessageProperty.WAIT) ?? 'true'
@@ -226,7 +239,7 @@ export class JobSends {
   /** Returns the response that names an earlier send, and counts the repeat. */
   responseOf(first: StoredSend): RemotingCommand {
     const { topic, key, dueMs } = first
-    this.#path.repeats.counts.deduplication_key += 1
+    this.#path.repeats.deduplication_key += 1
     const { brokerName } = this.#broker.config.settings
     return this.#path.responses.withFields(ResponseCode.SUCCESS, null, {
       firstId: key,

@@ -1,4 +1,7 @@
+import { SystemTopic } from '../../../protocol/index.ts'
 import type { Feature } from '../../core/feature.ts'
+import type { SendStage } from '../../produce/stages.ts'
+import { ILLEGAL, illegal, Selector } from '../../produce/validation/index.ts'
 import type { ScheduleContext } from '../../schedule/context.ts'
 import { DelayLevels } from './delayLevels.ts'
 import { delayedCount, pinnedDelays } from './pinned.ts'
@@ -7,5 +10,28 @@ export { DelayLevels, delayedCount }
 
 /** Messages that wait in RocketMQ's delay levels. */
 export function delayedMessages(broker: ScheduleContext): Feature {
-  return { lead: term => term.hold(new DelayLevels(broker, term)), pinned: pinnedDelays(broker) }
+  return {
+    send: delayedSends(broker),
+    lead: term => term.hold(new DelayLevels(broker, term)),
+    pinned: pinnedDelays(broker)
+  }
+}
+
+function delayedSends({ config }: ScheduleContext): SendStage {
+  return {
+    selectedBy: Selector.delayLevel,
+    // RocketMQ rejects it with the exception's message.
+    check: ({ properties }) =>
+      Number.isNaN(properties.delayLevel)
+        ? illegal(
+            `the property DELAY is not an integer: use a level from 1 to ${config.settings.delayLevelsMs.length}, or 0 for no delay`
+          )
+        : null,
+    prepare(message) {
+      const levels = config.settings.delayLevelsMs.length
+      if (levels === 0 || (message.selectors & Selector.transaction) !== 0) return null
+      const queueId = Math.min(message.properties.delayLevel, levels) - 1
+      return message.holdIn(SystemTopic.SCHEDULE, queueId) ? null : ILLEGAL
+    }
+  }
 }

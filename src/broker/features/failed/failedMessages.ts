@@ -30,7 +30,6 @@ import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import type { ProduceContext } from '../../produce/context.ts'
 import {
   ILLEGAL,
-  IN_BATCH,
   IN_CHOSEN_QUEUE,
   type SendRejection,
   type SendValidator
@@ -39,6 +38,7 @@ import { encodePair } from '../../produce/validation/propertyScan.ts'
 
 /** The delay level of the first retry, 10 s (RocketMQ's `AbstractSendMessageProcessor`). */
 const FIRST_RETRY_LEVEL = 3
+const UNDELAYED = { ...IN_CHOSEN_QUEUE, delays: false, checksType: false } as const
 const TOO_LONG = { code: ResponseCode.SYSTEM_ERROR, remark: 'PROPERTIES_SIZE_EXCEEDED' }
 
 /** How often a message has failed in a group, and what the consumer or the group allows. */
@@ -167,7 +167,7 @@ export class FailedMessages {
       validator.properties.scan(encoded, 0, encoded.length, true) &&
       (first === undefined || validator.properties.append(encodePair(FIRST_POSITION, first)))
     if (!fits) return ILLEGAL
-    return validator.check(target, queueId, false, waits ? IN_CHOSEN_QUEUE : IN_BATCH)
+    return validator.check(target, queueId, waits ? IN_CHOSEN_QUEUE : UNDELAYED)
   }
 
   #propertiesOf(failed: Failed, isDead: boolean): Map<string, string> {

@@ -14,6 +14,8 @@ export class SendHolds extends Map<string, SendHold> {
   readonly linked = new WeakSet<TopicSettings>()
   /** Number of times that another group has offered a topic during its own hold. */
   offers = 0
+  /** Called when a hold has begun or ended. */
+  onChange = (): void => {}
   /** The topics from which atomic steps have led to each topic, directly or not. */
   readonly #origins = new WeakMap<TopicSettings, Set<string>>()
 
@@ -40,10 +42,12 @@ export class SendHolds extends Map<string, SendHold> {
     })
     const hold: SendHold = { released, isSealed: false }
     for (const topic of topics) this.set(topic, hold)
+    this.onChange()
     try {
       return await work(hold)
     } finally {
       for (const topic of topics) this.delete(topic)
+      this.onChange()
       release()
     }
   }

@@ -207,7 +207,7 @@ class GatewayRequest {
     const topics = await this.#topics(hasDenied ? messages.filter(m => !denied.has(m)) : messages)
     const isStored = (): boolean => storedRequest(broker.store.tables, gateway).sequence >= sequence
     const stored = await this.#stored(isStored() ? [] : repeated, messages)
-    this.#path.repeats.counts.send_id += isStored() ? messages.length : stored.size
+    this.#path.repeats.send_id += isStored() ? messages.length : stored.size
     const possibleDuplicates = new Set(repeated)
     /** Topics and ids of this request's messages, tracked if it may contain duplicates. */
     const ids = new Set<string>()
@@ -344,7 +344,7 @@ class GatewayRequest {
     if (!validator.nameSender(this.#signer, usage)) return ILLEGAL
     const input =
       validator.rejection(topic, queueId, this.#address, passesFence) ??
-      validator.check(topic, queueId, false, WITHOUT_RATES, usage) ??
+      validator.check(topic, queueId, WITHOUT_RATES, usage) ??
       validator.copiedInput(topic, head, bornHost, body)
     if (input === FENCED) return MOVED
     return usage === null ? input : senders!.count(usage, topic, input)

@@ -1,4 +1,5 @@
 import {
+  featureProblem,
   isGroupTopic,
   isLightQueue,
   isLiteTopicNameAt,
@@ -11,9 +12,16 @@ import type { Store, TopicSettings } from '../../../store/index.ts'
 import { LIGHT_BYTES } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
 import type { FairLimit, FairLimits } from '../../core/limits/index.ts'
+import { isOwnClient } from '../../metadata/clients/clientInfo.ts'
 import { isLiteParent } from '../../metadata/topics/index.ts'
-import type { PropertyScan } from '../../produce/validation/propertyScan.ts'
-import type { SendRejection } from '../../produce/validation/rejection.ts'
+import type { SendStage } from '../../produce/stages.ts'
+import {
+  illegal,
+  type NewMessage,
+  type PropertyScan,
+  Selector,
+  type SendRejection
+} from '../../produce/validation/index.ts'
 
 const DISPATCH_NAME = Buffer.from(`${MessageProperty.INNER_MULTI_DISPATCH}\u0001`)
 /** Maximum number of light message queues that one message names. */
@@ -31,7 +39,8 @@ const LMQ_DISABLED: SendRejection = {
 }
 
 /** Adds the names of their light message queues (LMQ) to messages. */
-export class LmqNamer {
+export class LmqNamer implements SendStage {
+  readonly selectedBy = Selector.lightQueue
   readonly #store: Store
   readonly #config: LiveConfig
   readonly #limit: FairLimit
@@ -53,11 +62,28 @@ export class LmqNamer {
   }
 
   /**
+   * Rejects a lite topic of our own client below a topic that has none. RocketMQ accepts such a
+   * message from its clients.
+   */
+  check({ properties, header }: NewMessage, topic: TopicSettings): SendRejection | null {
+    if (!properties.isLite || header === null || !isOwnClient(header)) return null
+    const remark = featureProblem(topic, 'liteTopic')
+    return remark === null ? null : illegal(remark)
+  }
+
+  prepare(message: NewMessage, topic: TopicSettings): SendRejection | null {
+    const at = message.rules.dispatches ? this.#name(message.properties, topic) : -1
+    if (typeof at !== 'number') return at
+    message.lmqNamesAt = at
+    return null
+  }
+
+  /**
    * Writes INNER_MULTI_DISPATCH of the scanned message: its lite topic's queue (like RocketMQ's
    * `SendMessageProcessor`), or the names from the client. Returns the position of the value if it
    * contains light message queues, -1 if not, or the rejection.
    */
-  name(scan: PropertyScan, topic: TopicSettings): number | SendRejection {
+  #name(scan: PropertyScan, topic: TopicSettings): number | SendRejection {
     if (scan.isLite && isLiteParent(topic)) return this.#nameLite(scan, topic.topicName)
     if (scan.dispatch === '') return -1
     const names = scan.dispatch.split(',')
@@ -118,7 +144,3 @@ export class LmqNamer {
 }
 
 const TOO_LONG = illegal('the properties are too long')
-
-function illegal(remark: string): SendRejection {
-  return { code: ResponseCode.MESSAGE_ILLEGAL, remark }
-}

@@ -8,6 +8,7 @@ import type { PopPolls } from '../delivery/polls.ts'
 import { ackLiteMessages } from './acks.ts'
 import { LiteExpiry } from './expiry.ts'
 import { liteInfoHandlers } from './info.ts'
+import { LmqNamer } from './lightQueues.ts'
 import { liteGroupOf } from './liteGroup.ts'
 import { LiteMode } from './liteMode.ts'
 import { liteReadProblem, mayHaveLiteMessages } from './liteReads.ts'
@@ -26,12 +27,14 @@ export class LiteService implements LightUse {
   readonly #subscriptions: LiteSubscriptions
   readonly #expiry: LiteExpiry
   readonly mode: LiteMode
+  readonly send: LmqNamer
   #subscribers: Subscribers
 
   constructor(broker: DeliveryContext, polls: PopPolls) {
     const subscribers = (): Subscribers => this.#subscribers
     this.#broker = broker
     broker.groups.memory.otherOffsetBytes = () => broker.store.tables.light.offsetBytes
+    this.send = new LmqNamer(broker.store, broker.config, broker.limits)
     this.#subscriptions = new LiteSubscriptions(broker, subscribers)
     this.#expiry = new LiteExpiry(broker, this.#subscriptions, subscribers)
     this.mode = new LiteMode(broker, polls, subscribers)

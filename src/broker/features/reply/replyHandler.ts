@@ -40,6 +40,7 @@ type Needs = Pick<
   | 'storeHost'
 >
 
+const REPLY = { ...AT_ONCE, dispatches: false }
 const EMPTY = Buffer.alloc(0)
 /**
  * Maximum number of replies, and bytes of their bodies, that wait for a client's response. A
@@ -204,8 +205,7 @@ class Reply {
       settings === undefined
         ? noTopic(header.topic)
         : validator.scan(source, at, propertiesBytes, this.#body.length)
-          ? (validator.senderRejection(settings, this.#sender, usage) ??
-            validator.check(settings, queueId, false, AT_ONCE, usage))
+          ? validator.check(settings, queueId, REPLY, usage, this.#sender)
           : ILLEGAL
     if (rejection !== null) {
       const { topic } = header

@@ -15,13 +15,13 @@ import type { Caller } from '../../core/caller.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { ProduceContext } from '../../produce/context.ts'
-import { type SendOutcome, SendWaiter } from '../../produce/send/waiters.ts'
-import { logicalQueueOf } from '../staticTopics/index.ts'
+import type { SendPath } from '../../produce/send/index.ts'
+import { SendWaiter } from '../../produce/send/waiters.ts'
+import type { SendIds } from '../../produce/stages.ts'
 import { recallHandle } from '../timers/recallHandle.ts'
 import { storedSend } from './storedSend.ts'
 
 type Needs = Pick<ProduceContext, 'platform' | 'config' | 'store' | 'topics'>
-type Responder = SendOutcome & { respond(send: SendWaiter): void }
 
 /** Slots of the cache of accepted ids, a power of 2. */
 const ACCEPTED_SLOTS = 8_192
@@ -31,11 +31,10 @@ const ACCEPTED_SLOTS = 8_192
  * makes a send a retry. RocketMQ's clients have none, and keep the UNIQ_KEY of a message object
  * that is sent again on purpose, so each of their sends is stored.
  */
-export class RepeatedSends {
-  /** Number of sends that were acknowledged and not stored again, by their evidence. */
-  readonly counts = { send_id: 0, deduplication_key: 0 }
+export class RepeatedSends implements SendIds {
+  readonly sendIds = this
   readonly #broker: Needs
-  readonly #path: Responder
+  readonly #path: SendPath
   /** The retries whose first attempts are pending, by the functions that wake them. */
   readonly #waiting = new Map<() => void, SendId>()
   /**
@@ -44,7 +43,7 @@ export class RepeatedSends {
    */
   readonly #accepted = new Float64Array(2 * ACCEPTED_SLOTS)
 
-  constructor(broker: Needs, path: Responder) {
+  constructor(broker: Needs, path: SendPath) {
     this.#broker = broker
     this.#path = path
   }
@@ -60,17 +59,14 @@ export class RepeatedSends {
     })
   }
 
-  /** Binds the id of a header that was just read to an account. */
   bind(header: SendHeader, account: string): void {
-    if (header.producerId !== 0) bindSendId(header, account)
+    if (account !== '') bindSendId(header, account)
   }
 
-  /** Returns whether an earlier attempt of the send is pending or stored. */
   isKnown(id: SendId): boolean {
-    return id.producerId !== 0 && this.#broker.store.findSend(id) !== null
+    return this.#broker.store.findSend(id) !== null
   }
 
-  /** Returns whether the send's predecessor is pending or stored. */
   hasPredecessor(header: SendHeader): boolean {
     const id = {
       producerId: header.producerId,
@@ -81,17 +77,12 @@ export class RepeatedSends {
     return isCached || this.isKnown(id)
   }
 
-  /** Records an accepted send for `hasPredecessor`. */
   addAccepted(id: SendId): void {
     const at = slotOf(id)
     this.#accepted[at] = id.producerId
     this.#accepted[at + 1] = id.sequence
   }
 
-  /**
-   * Responds to a known send. Resolves to `timeout` if its first attempt is still pending, and to
-   * `unusable` if it must be stored again. Rejects with NotLeaderError.
-   */
   async respond(
     term: LeaderTerm,
     header: SendHeader,
@@ -107,7 +98,7 @@ export class RepeatedSends {
     if (messages === null || !isSameSend(messages[0]!, header, account)) return 'unusable'
     const response = this.#responseOf(messages, header, connection)
     if (response === null) return 'unusable'
-    this.counts.send_id += 1
+    this.#path.repeats.send_id += 1
     this.#path.respond(response)
     return 'responded'
   }
@@ -139,20 +130,21 @@ export class RepeatedSends {
 
   /** Returns null if the stored messages would not be delivered for this send. */
   #responseOf(messages: Buffer[], header: SendHeader, connection: Connection): SendWaiter | null {
-    const { store, config } = this.#broker
+    const { store, config, topics } = this.#broker
     const bytes = messages[0]!
     const first = storedSend(bytes, 0)
     if (first === null || deletedTopicOf(store.tables, bytes) !== null) return null
     // A check may have rolled it back, because its producer has not begun the local transaction.
     if (first.isHalf && !store.tables.transactions.has(first.physicalOffset)) return null
     const { topic, queueId, key: uniqueKey, dueMs } = first
-    const target = { topic, queueId, storedQueueId: queueId }
     const bytesStored = messages.reduce((sum, { length }) => sum + length, 0)
-    const send = new SendWaiter(this.#path, connection, header, target, bytesStored)
+    const send = new SendWaiter(this.#path, connection, header, first, bytesStored)
     send.queueOffset = first.queueOffset
     send.physicalOffset = first.physicalOffset
     send.storeTimestamp = first.storeTimestamp
-    send.logical = logicalQueueOf(this.#broker, { topic, queueId, version: header.version })
+    const settings = topics.find(topic)
+    const locator = settings && this.#path.validator.stages.of(settings).locator
+    send.rewrite = locator?.rewriteOf?.(settings!, queueId, header.version) ?? null
     if (header.batch) send.batchPhysicalOffsets = messages.map(each => getPhysicalOffset(each, 0))
     if (first.isHalf) send.transactionId = uniqueKey
     const { brokerName } = config.settings

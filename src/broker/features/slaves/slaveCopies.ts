@@ -29,18 +29,23 @@ interface Waiting {
  * FLUSH_SLAVE_TIMEOUT after `slaveTimeout`. With `inSyncReplicas` above 0 it counts like 5.x: that
  * many replicas, including the master.
  */
-export class SlaveAckWaiter<T extends ReplicatedSend> {
+export class SlaveAckWaiter {
   readonly #broker: Needs
-  readonly #response: (send: T) => void
   readonly #waiting: Waiting[] = []
   #timer: Timer | null = null
   #pollTimer: Timer | null = null
   /** Whether a connected slave lags by less than `haSlaveFallbehindMax`; null if not known yet. */
   #isInSync: boolean | null = null
 
-  constructor(broker: Needs, respond: (send: T) => void) {
+  /** Returns null if the broker is not a SYNC_MASTER. */
+  static of(broker: Needs): SlaveAckWaiter | null {
+    const { settings, values } = broker.config
+    const isSync = settings.part === 'master' && values.brokerRole === 'SYNC_MASTER'
+    return isSync ? new SlaveAckWaiter(broker) : null
+  }
+
+  constructor(broker: Needs) {
     this.#broker = broker
-    this.#response = respond
     broker.store.onReplies(() => {
       if (this.#waiting.length > 0) this.#release()
     })
@@ -64,9 +69,8 @@ export class SlaveAckWaiter<T extends ReplicatedSend> {
     for (const waiting of this.#waiting.splice(0)) this.#timeOut(waiting)
   }
 
-  /** Returns true if `respond` is called later; otherwise sets the response code. */
-  holds(send: T): boolean {
-    return this.#holds(send, () => this.#response(send))
+  holdsResponse<T extends ReplicatedSend>(send: T, respond: (send: T) => void): boolean {
+    return this.#holds(send, () => respond(send))
   }
 
   /** Resolves to the response code for a message that an earlier send has stored. */

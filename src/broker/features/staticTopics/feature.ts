@@ -1,17 +1,23 @@
 import { isStatic } from '../../../store/index.ts'
 import type { AdminContext } from '../../admin/context.ts'
 import type { Feature } from '../../core/feature.ts'
+import type { SendValidator } from '../../produce/validation/index.ts'
 import { isLogical } from './mapping.ts'
 import { handleLogically, type OffsetRequest } from './offsets.ts'
 import { StaticPulls } from './pulls.ts'
 import { resetStatic } from './reset.ts'
+import { StaticSends } from './sends.ts'
 import { updateStaticTopic } from './update.ts'
 
 /** Static topics (5.0): logical queues, which move between broker groups. */
-export function staticTopics(broker: AdminContext): Feature<AdminContext> {
+export function staticTopics(
+  broker: AdminContext,
+  validator: SendValidator
+): Feature<AdminContext> {
   const pulls = new StaticPulls(broker)
   return {
     handlers: () => updateStaticTopic,
+    send: new StaticSends(broker, validator),
     pullStage(topic) {
       if (!isStatic(topic)) return null
       return {

@@ -8,65 +8,83 @@ import {
   typedRequest,
   withFields
 } from '../../../protocol/index.ts'
-import type { StaticTopic } from '../../../store/index.ts'
+import { isStatic, type StaticTopic } from '../../../store/index.ts'
+import type { HandlerResult } from '../../core/handler.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
+import type { ResponseRewrite } from '../../produce/send/waiters.ts'
+import type { PendingSend, SendStage } from '../../produce/stages.ts'
+import { noTopic, type SendValidator } from '../../produce/validation/index.ts'
+import { forwardRejection } from '../accounts/steering.ts'
 import { type ForwardContext, forwardToOwner, unknownQueue } from '../forwarding/forward.ts'
+import { ForwardDeduplicator, forwardedMessageOf } from '../forwarding/lateArrivals.ts'
 import { isLogical, segmentsOf } from './mapping.ts'
 
-/** The logical queue to which a message is sent, for the response to its producer. */
-export interface SentTo {
-  readonly queueId: number
-  readonly segment: Segment
-}
+type Needs = ForwardContext & Pick<MetadataContext, 'platform' | 'store' | 'topics'>
 
-/**
- * The target of a message in this group. `logical` is null if the producer knows the physical
- * queue.
- */
-export interface StaticTarget {
-  readonly queueId: number
-  readonly logical: SentTo | null
-}
+/** Puts the messages of static topics where their logical queues are. */
+export class StaticSends implements SendStage {
+  readonly appliesTo = isStatic
+  readonly #broker: Needs
+  readonly #validator: SendValidator
+  readonly #arrivals = new ForwardDeduplicator()
 
-/**
- * Returns the logical queue of a stored message; null if clients of this version see physical ones.
- */
-export function logicalQueueOf(
-  broker: Pick<MetadataContext, 'config' | 'topics'>,
-  { topic, queueId, version }: { topic: string; queueId: number; version: number }
-): SentTo | null {
-  const settings = broker.topics.find(topic)
-  if (!isLogical(settings, { version, extFields: null })) return null
-  return ownersOf(settings, broker.config.settings.brokerName).get(queueId) ?? null
-}
-
-/** Returns the offset for a producer; -1 while its queue moves, as in RocketMQ. */
-export function offsetSentTo({ segment }: SentTo, queueOffset: number): number {
-  return hasLogicalOffset(segment) ? logicalOffset(segment, queueOffset) : -1
-}
-
-/**
- * Returns where a message for a static topic is stored, or the response if another group leads its
- * queue. `queueId` is below 0 if the broker chooses.
- */
-export function targetOfSend(
-  topic: StaticTopic,
-  queueId: number,
-  request: RemotingCommand,
-  account: string,
-  broker: ForwardContext & Pick<MetadataContext, 'platform'>
-): StaticTarget | Promise<RemotingCommand | null> | RemotingCommand {
-  const { brokerName } = broker.config.settings
-  const named = isLogical(topic, request)
-  const id = named ? queueId : logicalId(topic, queueId, brokerName)
-  const chosen = id >= 0 ? id : anyQueue(topic, brokerName, broker)
-  const segment = segmentsOf(topic, chosen).at(-1)
-  if (segment === undefined) return unknownQueue(topic, queueId, brokerName)
-  if (segment.bname !== brokerName) {
-    const logical = named ? request : withQueue(request, chosen)
-    return forwardToOwner(logical, segment, broker, { account, isRewritten: !named })
+  constructor(broker: Needs, validator: SendValidator) {
+    this.#broker = broker
+    this.#validator = validator
   }
-  return { queueId: segment.queueId, logical: named ? { queueId: chosen, segment } : null }
+
+  locate(send: PendingSend, topic: StaticTopic): HandlerResult {
+    const arrival = forwardedMessageOf(send.header)
+    if (arrival === null) return this.#put(send, topic)
+    const { store, topics } = this.#broker
+    return this.#arrivals.once(arrival, store, send.term, send.caller, () => {
+      // Its queues may have moved while the log was searched.
+      const present = topics.find(topic.topicName)
+      if (present === undefined) return send.rejected(noTopic(topic.topicName))
+      return isStatic(present) ? this.#put(send, present) : send.putLocally(present)
+    })
+  }
+
+  /** Returns null if clients of this version see physical queues. */
+  rewriteOf(topic: StaticTopic, queueId: number, version: number): ResponseRewrite | null {
+    if (!isLogical(topic, { version, extFields: null })) return null
+    const owner = ownersOf(topic, this.#broker.config.settings.brokerName).get(queueId)
+    return owner === undefined ? null : toLogical(owner.queueId, owner.segment)
+  }
+
+  /** Stores the message here, or forwards it if another group leads its queue. */
+  #put(send: PendingSend, topic: StaticTopic): HandlerResult {
+    const broker = this.#broker
+    const rejection = forwardRejection(this.#validator.properties, send, broker.gate)
+    if (rejection !== null) return send.rejected(rejection)
+    const { request, header, caller } = send
+    const { brokerName } = broker.config.settings
+    const named = isLogical(topic, request)
+    const id = named ? header.queueId : logicalId(topic, header.queueId, brokerName)
+    const chosen = id >= 0 ? id : anyQueue(topic, brokerName, broker)
+    const segment = segmentsOf(topic, chosen).at(-1)
+    if (segment === undefined) return unknownQueue(topic, header.queueId, brokerName)
+    if (segment.bname !== brokerName) {
+      const logical = named ? request : withQueue(request, chosen)
+      return forwardToOwner(logical, segment, broker, {
+        account: caller.account,
+        isRewritten: !named
+      })
+    }
+    header.queueId = segment.queueId
+    send.rewrite = named ? toLogical(chosen, segment) : null
+    return send.putLocally(topic)
+  }
+}
+
+/** Reports the logical queue and offset. The offset is -1 while the queue moves, as in RocketMQ. */
+function toLogical(queueId: number, segment: Segment): ResponseRewrite {
+  return send => {
+    send.queueId = queueId
+    // Producers end a transaction with the half message's own offset.
+    if (send.transactionId !== null) return
+    send.queueOffset = hasLogicalOffset(segment) ? logicalOffset(segment, send.queueOffset) : -1
+  }
 }
 
 /**

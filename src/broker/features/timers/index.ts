@@ -4,6 +4,7 @@ import type { ScheduleContext } from '../../schedule/context.ts'
 import { pinnedTimers } from './pinned.ts'
 import { mayHaveMoved, recallMessage, recordMovedTimers } from './recall.ts'
 import { switchTimerEngine } from './switchEngine.ts'
+import { timedSends } from './timedSend.ts'
 import { TimerService } from './timerService.ts'
 
 export { mayHaveMoved, recordMovedTimers, TimerService }
@@ -15,6 +16,7 @@ export function timedMessages(
 ): Feature<ScheduleContext> {
   return {
     handlers: () => ({ ...recallMessage(timers), ...switchTimerEngine }),
+    send: timedSends(broker),
     lead: term => timers.lead(term),
     pinned: pinnedTimers(broker, timers),
     metrics: families =>

@@ -1,30 +1,23 @@
 import {
-  ByteRange,
-  findProperty,
   MessageProperty,
   RETRY_PREFIX,
-  ResponseCode
+  ResponseCode,
+  SystemTopic
 } from '../../../protocol/index.ts'
-import type { LiveConfig } from '../../config/index.ts'
-import { type PropertyScan, pairText } from '../../produce/validation/propertyScan.ts'
+import type { ProduceContext } from '../../produce/context.ts'
+import type { SendStage } from '../../produce/stages.ts'
+import {
+  ILLEGAL,
+  type NewMessage,
+  pairText,
+  Selector,
+  type SendRejection
+} from '../../produce/validation/index.ts'
 import { recallHandle } from './recallHandle.ts'
 
 const MS_PER_SECOND = 1_000
 const longText = /^[+-]?\d{1,19}$/
 const UNIQUE_KEY_NAME = Buffer.from(MessageProperty.UNIQ_KEY)
-
-/** The result for a timer message. */
-export type Timing =
-  /** The time has passed: the message is stored as usual. */
-  | { kind: 'now' }
-  /**
-   * The properties now route it to the timer topic. The handle recalls the message; null if it has
-   * no UNIQ_KEY or is a retry.
-   */
-  | { kind: 'later'; handle: string | null }
-  | { kind: 'refused'; code: number; remark: string; setting?: string }
-  /** The properties have become too long. */
-  | { kind: 'tooLong' }
 
 /**
  * Returns the due time that the properties request, or null if it is not a number. The first of
@@ -53,24 +46,32 @@ export function slotTime(dueMs: number, precisionMs: number): number {
   return (Math.ceil(dueMs / precisionMs) - 1) * precisionMs
 }
 
+/** Turns a message into a timer message, unless it has a delay level or its time has passed. */
+export function timedSends(broker: Pick<ProduceContext, 'config' | 'store'>): SendStage {
+  return {
+    selectedBy: Selector.timer,
+    prepare: (message, { topicName }) =>
+      message.properties.delayLevel > 0 ? null : schedule(message, topicName, broker)
+  }
+}
+
 /**
- * Handles a scanned timer message. One that must wait gets its real topic and queue, RocketMQ's
- * TIMER_OUT_MS, and TIMER_DELIVER_MS, the millisecond of its delivery.
+ * Gives a message that must wait RocketMQ's TIMER_OUT_MS, and TIMER_DELIVER_MS, the millisecond of
+ * its delivery. It gets a recall handle unless it has no UNIQ_KEY or is a retry.
  */
-export function scheduleTimerMessage(
-  scan: PropertyScan,
-  target: { topic: string; realTargetPairs: string },
-  config: LiveConfig,
-  nowMs: number
-): Timing {
+function schedule(
+  message: NewMessage,
+  topic: string,
+  { config, store }: Pick<ProduceContext, 'config' | 'store'>
+): SendRejection | null {
+  const nowMs = store.storeClock.wallMs()
   const { values, settings } = config
   if (!values.timerWheelEnable)
     return {
-      kind: 'refused',
       code: ResponseCode.SYSTEM_ERROR,
       remark: 'accurate timer message is not enabled, timerWheelEnable is false'
     }
-  const timerProperties = scan.timers!
+  const timerProperties = message.properties.timers!
   const maxMs = values.timerMaxDelaySec * MS_PER_SECOND
   const dueMs = dueTime(timerProperties, nowMs)
   // RocketMQ's wheel supports tombstones; here RECALL_MESSAGE (370) cancels a message.
@@ -80,23 +81,22 @@ export function scheduleTimerMessage(
     timerProperties.has(MessageProperty.TIMER_DEL_UNIQKEY)
   )
     return {
-      kind: 'refused',
       code: ResponseCode.MESSAGE_ILLEGAL,
       remark: `timer message illegal, the delay time should not be bigger than the max delay ${maxMs}ms; or if set del msg, the delay time should be bigger than the current time`,
       setting: 'timerMaxDelaySec'
     }
-  if (dueMs <= nowMs) return { kind: 'now' }
-  const { bytes, length } = scan
-  const value = new ByteRange()
-  const key = findProperty(bytes, 0, length, UNIQUE_KEY_NAME, value)
-    ? bytes.toString('utf8', value.start, value.end)
-    : null
+  if (dueMs <= nowMs) return null
+  const uniqueKey = message.properties.text(UNIQUE_KEY_NAME)
   const times =
     pairText(MessageProperty.TIMER_DELIVER_MS, dueMs) +
     pairText(MessageProperty.TIMER_OUT_MS, slotTime(dueMs, values.timerPrecisionMs))
-  if (!scan.appendPairs(times + target.realTargetPairs)) return { kind: 'tooLong' }
-  const { topic } = target
-  if (key === null || topic.startsWith(RETRY_PREFIX)) return { kind: 'later', handle: null }
-  const handle = recallHandle({ topic, brokerName: settings.brokerName, dueMs, uniqueKey: key })
-  return { kind: 'later', handle }
+  if (!message.holdIn(SystemTopic.TIMER, 0, { before: times })) return ILLEGAL
+  if (uniqueKey !== null && !topic.startsWith(RETRY_PREFIX))
+    message.recallHandle = recallHandle({
+      topic,
+      brokerName: settings.brokerName,
+      dueMs,
+      uniqueKey
+    })
+  return null
 }

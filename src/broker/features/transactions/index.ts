@@ -2,6 +2,7 @@ import type { Feature } from '../../core/feature.ts'
 import type { ProduceContext } from '../../produce/context.ts'
 import { TransactionCloser } from './endings.ts'
 import { endTransaction } from './endTransaction.ts'
+import { halfSends } from './half.ts'
 import { transactionMetrics } from './metrics.ts'
 import { pinnedHalfMessages } from './pinned.ts'
 import { resumeCheck } from './resumeCheck.ts'
@@ -21,6 +22,7 @@ export function transactions(
   })
   return {
     handlers: () => ({ ...endTransaction(endings, broker), ...resumeCheck(hide) }),
+    send: halfSends(broker),
     lead: term => term.hold(new TransactionChecks(broker, term, endings)),
     pinned: pinnedHalfMessages(broker),
     // They cannot move: a producer ends a transaction by its position in this log.

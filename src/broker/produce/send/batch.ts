@@ -21,19 +21,16 @@ import type {
 } from '../../../store/index.ts'
 import type { AccountUsage } from '../../core/metering.ts'
 import { storedBytes } from '../../core/stats/index.ts'
-import type { RepeatedSends } from '../../features/sendIds/repeatedSends.ts'
-import type { SentTo } from '../../features/staticTopics/index.ts'
 import type { ProduceContext } from '../context.ts'
-import {
-  IN_BATCH,
-  type LmqNamer,
-  type SendRejection,
-  type SendValidator
-} from '../validation/index.ts'
-import type { Congestion } from './congestion.ts'
-import { hasLowestPriority, liteTopicRejection } from './ownClient.ts'
+import type { SendIds } from '../stages.ts'
+import { IN_BATCH, illegal, type SendRejection, type SendValidator } from '../validation/index.ts'
 import type { SendResponses } from './responses.ts'
-import { BatchSendWaiter, type SendOutcome, type SendWaiter } from './waiters.ts'
+import {
+  BatchSendWaiter,
+  type ResponseRewrite,
+  type SendOutcome,
+  type SendWaiter
+} from './waiters.ts'
 
 const PAIR_END = 0x02
 /** Each name is one pass over a message's properties. For more names, decoding them is cheaper. */
@@ -65,8 +62,7 @@ export interface SendTarget extends Sender {
   queueId: number
   /** Whether a delay in the properties is ignored, as for dead letters. */
   atOnce: boolean
-  /** The logical queue for the response; null if the client names physical ones. */
-  logical: SentTo | null
+  rewrite: ResponseRewrite | null
   /** Null to use `LeaderTerm.submitOne`. */
   append: Append | null
 }
@@ -74,11 +70,9 @@ export interface SendTarget extends Sender {
 /** The parts of `SendPath` that a batch needs. */
 export interface BatchSender extends SendOutcome {
   readonly responses: SendResponses
-  readonly repeats: RepeatedSends
-  readonly light: LmqNamer
-  readonly congestion: Congestion
+  readonly ids: SendIds
   readonly validator: SendValidator
-  arrived(send: SendWaiter): void
+  arrived(send: SendWaiter, target: SendTarget): boolean
   accepted(send: SendWaiter): void
 }
 
@@ -95,34 +89,28 @@ export function putBatch(
 ): RemotingCommand | 'notLeader' | null {
   if (body.length === 0 || body.length > broker.config.values.maxMessageSize)
     return path.responses.illegal()
-  if (header.predecessorDelta !== 0 && !path.repeats.hasPredecessor(header))
+  if (header.predecessorDelta !== 0 && !path.ids.hasPredecessor(header))
     return path.responses.outOfSequence()
   const { topic } = target
-  const chosenQueue = path.validator.queueOf(topic, target.queueId)
   let messages: MessageInput[] | SendRejection
   try {
-    messages = readBatch(path, header, body, { ...target, queueId: chosenQueue })
+    messages = readBatch(path.validator, header, body, target)
   } catch (error) {
     if (!(error instanceof ProtocolError)) throw error
     return path.responses.error(ResponseCode.MESSAGE_ILLEGAL, error.message)
   }
   if ('remark' in messages) return path.responses.rejection(messages, header.version)
-  const { queueId } = messages[0]!
   const waiter = new BatchSendWaiter(
     path,
     target.connection,
     header,
-    { topic: topic.topicName, queueId, storedQueueId: queueId },
+    messages[0]!,
     messages.reduce((bytes, message) => bytes + storedBytes(message), 0)
   )
   // Each message was checked as if it had been sent individually.
   const overQuota = target.usage && broker.quotas.sendRejection(target.usage, topic, waiter.bytes)
   if (overQuota !== null) return path.responses.rejection(overQuota, header.version)
-  if (target.usage !== null && !path.congestion.admits(target.usage.name, waiter.bytes))
-    return path.responses.rejected('busy', header.version)
-  waiter.waits = path.validator.properties.waits
-  waiter.logical = target.logical
-  path.arrived(waiter)
+  if (!path.arrived(waiter, target)) return path.responses.rejected('busy', header.version)
   const rejected = broker.term.submit(messages, { payer: messages[0]! }, waiter)
   if (rejected === null) {
     path.accepted(waiter)
@@ -134,13 +122,13 @@ export function putBatch(
 }
 
 function readBatch(
-  { validator, light }: BatchSender,
+  validator: SendValidator,
   header: SendHeader,
   body: Buffer,
   target: SendTarget
 ): MessageInput[] | SendRejection {
   const { topic, bornHost } = target
-  let { queueId } = target
+  const queueId = validator.queueOf(topic, target.queueId)
   const { properties } = validator
   const defaults = defaultProperties(header)
   const common = validator.commonPairs(encodeProperties(defaults))
@@ -176,16 +164,11 @@ function readBatch(
       return illegal(
         `message ${messages.length + 1} of the batch is delayed or transactional, which batches can not be`
       )
-    validator.bodyBytes = reader.bodyEnd - reader.bodyStart
-    if (messages.length === 0 && hasLowestPriority(header, topic, properties)) queueId = 0
-    const rejection =
-      validator.senderRejection(topic, target, target.usage) ??
-      liteTopicRejection(header, topic, properties) ??
-      validator.typeRejection(topic) ??
-      validator.check(topic, queueId, false, IN_BATCH, target.usage)
+    validator.message.bodyBytes = reader.bodyEnd - reader.bodyStart
+    const rejection = validator.check(topic, queueId, IN_BATCH, target.usage, target, header)
     if (rejection !== null) return rejection
-    const lmqNamesAt = light.name(properties, topic)
-    if (typeof lmqNamesAt !== 'number') return lmqNamesAt
+    // A batch has the queue of its first message.
+    validator.message.queueId = messages[0]?.queueId ?? validator.message.queueId
     // Overridden defaults count too: each message has to compare them.
     bytes += common.length - added.length
     bytes += properties.length + reader.bodyEnd - reader.bodyStart
@@ -194,13 +177,9 @@ function readBatch(
         `the batch with its properties on each message has more than ${BATCH_BYTES_MAX} bytes`
       )
     const head = { flag: reader.flag, sysFlag, bornTimestamp, reconsumeTimes }
-    messages.push(validator.copiedInput(topic, head, bornHost, reader.body, lmqNamesAt))
+    messages.push(validator.copiedInput(topic, head, bornHost, reader.body))
   }
   return messages.length > 0 ? messages : illegal('the batch is empty')
-}
-
-function illegal(remark: string): SendRejection {
-  return { code: ResponseCode.MESSAGE_ILLEGAL, remark }
 }
 
 /**

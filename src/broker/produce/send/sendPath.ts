@@ -3,6 +3,7 @@ import {
   type Frame,
   isCompacted,
   isGroupTopic,
+  isOutOfRetries,
   RETRY_PREFIX,
   type RemotingCommand,
   RequestCode,
@@ -15,26 +16,21 @@ import {
 } from '../../../protocol/index.ts'
 import type { Connection, RequestHead } from '../../../remoting/index.ts'
 import type { AppendFailure } from '../../../store/index.ts'
+import type { Feature } from '../../core/feature.ts'
 import { fullDiskText } from '../../core/fullDisk.ts'
 import { storedBytes } from '../../core/stats/index.ts'
-import { FailedMessages } from '../../features/failed/index.ts'
-import { RepeatedSends } from '../../features/sendIds/repeatedSends.ts'
-import { SlaveAckWaiter } from '../../features/slaves/index.ts'
-import { offsetSentTo } from '../../features/staticTopics/index.ts'
-import { isHalf } from '../../features/transactions/half.ts'
 import type { ProduceContext } from '../context.ts'
-import { AT_ONCE, LmqNamer, SENT, SendValidator } from '../validation/index.ts'
+import { NO_SEND_IDS, NO_STAGES, type SendIds } from '../stages.ts'
+import { AT_ONCE, SENT, SendValidator } from '../validation/index.ts'
 import { type Append, type BatchSender, putBatch, type SendTarget } from './batch.ts'
 import { Congestion } from './congestion.ts'
 import { LARGE_BYTES_MIN, LargeSends } from './largeSends.ts'
-import { hasLowestPriority, liteTopicRejection } from './ownClient.ts'
 import { SendResponses } from './responses.ts'
 import { SendWaiter } from './waiters.ts'
 
 type Needs = Pick<
   ProduceContext,
   | 'platform'
-  | 'logger'
   | 'config'
   | 'store'
   | 'term'
@@ -58,16 +54,15 @@ const PERCENT = 0x25
 export class SendPath implements BatchSender {
   readonly responses: SendResponses
   readonly validator: SendValidator
-  readonly repeats: RepeatedSends
-  readonly light: LmqNamer
+  /** Number of sends that were acknowledged and not stored again, by their evidence. */
+  readonly repeats = { send_id: 0, deduplication_key: 0 }
+  ids: SendIds = NO_SEND_IDS
   readonly congestion: Congestion
   readonly #largeSends: LargeSends
   readonly #broker: Needs
   readonly #acceptsNewWrites: () => boolean
-  /**
-   * Slaves of a SYNC_MASTER, for which responses wait; null if this broker is not a SYNC_MASTER.
-   */
-  readonly copies: SlaveAckWaiter<SendWaiter> | null
+  /** The feature that has `holdsResponse`. */
+  #holder: Pick<Feature, 'holdsResponse'> | undefined
   readonly #header = new SendHeader()
   /** null without access control. */
   readonly #signed: SignedValues | null
@@ -76,17 +71,19 @@ export class SendPath implements BatchSender {
     this.#broker = broker
     this.#signed = broker.gate.isOn ? new SignedValues() : null
     this.validator = new SendValidator(broker)
-    this.light = new LmqNamer(broker.store, broker.config, broker.limits)
     this.congestion = new Congestion(broker.store, broker.limits, broker.platform.memory)
     this.#largeSends = new LargeSends(broker.platform.clock, broker.store)
     this.#acceptsNewWrites = acceptsNewWrites
-    const isSync =
-      broker.config.settings.part === 'master' && broker.config.values.brokerRole === 'SYNC_MASTER'
-    this.copies = isSync ? new SlaveAckWaiter(broker, send => this.#write(send)) : null
     this.responses = new SendResponses(broker.config, broker.store, broker.storeHost, () =>
       fullDiskText(broker)
     )
-    this.repeats = new RepeatedSends(broker, this)
+  }
+
+  /** Adds the hooks that the features have for sends. Call it once, before the start. */
+  install(features: readonly Pick<Feature, 'send' | 'sendIds' | 'holdsResponse'>[]): void {
+    for (const { send } of features) if (send !== undefined) this.validator.stages.add(send)
+    this.ids = features.find(({ sendIds }) => sendIds !== undefined)?.sendIds ?? NO_SEND_IDS
+    this.#holder = features.find(({ holdsResponse }) => holdsResponse !== undefined)
   }
 
   /**
@@ -114,8 +111,10 @@ export class SendPath implements BatchSender {
     const { topics, gate, quotas } = this.#broker
     const topic = topics.find(header.topic)
     if (topic === undefined || topics.isBeingCreated(header.topic)) return false
+    const { stages, properties } = this.validator
+    const own = stages.of(topic)
     // Another group may lead the queue, and gets the whole request.
-    if (topic.mapping !== undefined || topics.isDiverted(topic)) return false
+    if (own !== NO_STAGES && (own.locator ?? own.diverter) !== undefined) return false
     if (this.validator.rejection(topic, header.queueId, connection.remoteAddress) !== null)
       return false
     const { body } = frame
@@ -123,11 +122,13 @@ export class SendPath implements BatchSender {
       return false
     const account = signed === null ? '' : quotas.payerOf(signed, header.code, connection)
     if (account === null) return false
-    if (account !== '') this.repeats.bind(header, account)
-    if (this.repeats.isKnown(header)) return false
+    if (header.producerId !== 0) {
+      this.ids.bind(header, account)
+      if (this.ids.isKnown(header)) return false
+    }
     connection.track(header, header.commandFlag, 0)
     const target: SendTarget = {
-      usage: quotas.of(account),
+      usage: account === '' ? null : quotas.of(account),
       user: signed?.accessKey ?? '',
       origin: connection,
       code: header.code,
@@ -136,7 +137,7 @@ export class SendPath implements BatchSender {
       topic,
       queueId: header.queueId,
       atOnce: false,
-      logical: null,
+      rewrite: null,
       append
     }
     const rejected = header.batch
@@ -144,7 +145,7 @@ export class SendPath implements BatchSender {
       : this.put(header, body, target)
     if (rejected === 'notLeader') return false
     if (rejected === null) return true
-    if (this.validator.properties.hasDeduplicationKey) return false
+    if ((properties.selectors & stages.handled) !== 0) return false
     this.#broker.stats.latencies?.add(header.code, rejected.code, 0)
     if (!this.delays(header, body, target, rejected)) connection.respond(headOf(header), rejected)
     return true
@@ -158,11 +159,7 @@ export class SendPath implements BatchSender {
     if (batch || !topic.startsWith(RETRY_PREFIX) || topicProblem(topic) !== null) return false
     const group = this.#broker.groups.find(topic.slice(RETRY_PREFIX.length))
     if (group === undefined || version < Version.V3_4_9) return false
-    return !FailedMessages.isDead({
-      group,
-      failures: reconsumeTimes + 1,
-      retries: maxReconsumeTimes
-    })
+    return !isOutOfRetries(reconsumeTimes + 1, maxReconsumeTimes ?? group.retryMaxTimes)
   }
 
   /** Returns true if a quota has rejected the send, and the response is sent after a delay. */
@@ -185,37 +182,21 @@ export class SendPath implements BatchSender {
   put(header: SendHeader, body: Buffer, target: SendTarget): RemotingCommand | 'notLeader' | null {
     const { topic, bornHost } = target
     const { validator } = this
-    const { properties, target: destination } = validator
     const { propertiesSource: source, propertiesAt: at, propertiesBytes: bytes } = header
     const deletes = body.length === 0 && isCompacted(topic.attributes)
     if (!validator.scan(source, at, bytes, body.length, deletes)) return this.responses.illegal()
     if (!validator.translate(header.language)) return this.responses.illegal()
-    if (header.predecessorDelta !== 0 && !this.repeats.hasPredecessor(header))
+    if (header.predecessorDelta !== 0 && !this.ids.hasPredecessor(header))
       return this.responses.outOfSequence()
     const rules = target.atOnce ? AT_ONCE : SENT
-    const queueId = hasLowestPriority(header, topic, properties) ? 0 : target.queueId
-    const rejection =
-      validator.senderRejection(topic, target, target.usage) ??
-      liteTopicRejection(header, topic, properties) ??
-      validator.check(topic, queueId, isHalf(header, properties), rules, target.usage)
+    const rejection = validator.check(topic, target.queueId, rules, target.usage, target, header)
     if (rejection !== null) return this.responses.rejection(rejection, header.version)
-    const lmqNamesAt = this.light.name(properties, topic)
-    if (typeof lmqNamesAt !== 'number') return this.responses.rejection(lmqNamesAt, header.version)
-    const message = validator.input(topic, header, bornHost, body, lmqNamesAt)
-    const waiter = new SendWaiter(
-      this,
-      target.connection,
-      header,
-      destination,
-      storedBytes(message)
-    )
-    if (target.usage !== null && !this.congestion.admits(target.usage.name, waiter.bytes))
-      return this.responses.rejected('busy', header.version)
-    waiter.transactionId = destination.transactionId
-    if (header.version >= Version.V5_0_0) waiter.recallHandle = destination.recallHandle
-    waiter.waits = properties.waits
-    waiter.logical = target.logical
-    this.arrived(waiter)
+    const message = validator.input(topic, header, bornHost, body)
+    const waiter = new SendWaiter(this, target.connection, header, message, storedBytes(message))
+    waiter.queueId = validator.message.queueId
+    waiter.transactionId = validator.message.transactionId
+    if (header.version >= Version.V5_0_0) waiter.recallHandle = validator.message.recallHandle
+    if (!this.arrived(waiter, target)) return this.responses.rejected('busy', header.version)
     const { append } = target
     let rejected =
       append === null ? this.#broker.term.submitOne(message, waiter) : append(message, waiter)
@@ -229,7 +210,7 @@ export class SendPath implements BatchSender {
       rejected = this.#broker.term.submitOne({ ...message, usesReserve: true }, waiter)
     if (rejected === null) {
       if (append === null) this.accepted(waiter)
-      if (waiter.sendId !== null) this.repeats.addAccepted(header)
+      if (waiter.sendId !== null) this.ids.addAccepted(header)
       if (target.usage !== null)
         waiter.delayMs = target.usage.sent(topic.topicName, 1, waiter.bytes)
       return null
@@ -237,11 +218,18 @@ export class SendPath implements BatchSender {
     return rejected === 'notLeader' ? rejected : this.responses.rejected(rejected, header.version)
   }
 
-  /** Applies backpressure, and starts to measure the response time if metrics are on. */
-  arrived(send: SendWaiter): void {
+  /**
+   * Applies backpressure, and starts to measure the response time if metrics are on. Returns false
+   * if the account has used up its share of the uncommitted sends.
+   */
+  arrived(send: SendWaiter, { usage, rewrite }: SendTarget): boolean {
+    if (usage !== null && !this.congestion.admits(usage.name, send.bytes)) return false
+    send.waits = this.validator.properties.waits
+    send.rewrite = rewrite
     this.#largeSends.arrived(send.connection, send.bytes)
     const { stats, platform } = this.#broker
     if (stats.latencies !== null) send.arrivedMs = platform.clock.monotonicMs()
+    return true
   }
 
   /**
@@ -278,25 +266,21 @@ export class SendPath implements BatchSender {
     this.#broker.stats.put(send.topic, send.storedQueueId, send.messages, send.bytes)
   }
 
-  /** Acknowledges a stored send; on a SYNC_MASTER, when a slave has it too. */
+  /** Acknowledges a stored send. */
   respond(send: SendWaiter): void {
-    if ((send.flag & CommandFlag.oneway) === 0 && this.copies?.holds(send) !== true)
-      this.#write(send)
+    if ((send.flag & CommandFlag.oneway) !== 0) return
+    send.rewrite?.(send)
+    if (this.#holder?.holdsResponse?.(send, this.#write) !== true) this.#write(send)
   }
 
-  #write(send: SendWaiter): void {
+  readonly #write = (send: SendWaiter): void => {
     if (send.connection.closed) return
     if (send.delayMs > 0) {
       this.#delay(send)
       return
     }
-    const { connection, logical } = send
+    const { connection } = send
     this.#responded(send, send.code)
-    if (logical !== null) {
-      send.queueId = logical.queueId
-      // Producers end a transaction with the half message's own offset.
-      if (send.transactionId === null) send.queueOffset = offsetSentTo(logical, send.queueOffset)
-    }
     const writer = send.sendId === null ? this.responses.writer : this.responses.writerForIds
     const handleBytes = send.recallHandle === null ? 0 : send.recallHandle.length
     const reserved = connection.reserve(writer.bytesMax(send.messages) + handleBytes)

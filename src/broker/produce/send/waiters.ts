@@ -1,10 +1,12 @@
 import type { SendHeader, SendId, SendResponse } from '../../../protocol/index.ts'
 import type { Connection, RequestHead } from '../../../remoting/index.ts'
 import type { AppendFailure, AppendWaiter, BatchAppendWaiter } from '../../../store/index.ts'
-import type { SentTo } from '../../features/staticTopics/index.ts'
 
 /** A send may linger for a quarter of its producer's think time, which hardly slows that down. */
 const LINGER_SHIFT = 2
+
+/** Changes the queue and offset of a stored send to those that its producer knows. */
+export type ResponseRewrite = (send: SendWaiter) => void
 
 /** Receives the results of appends. */
 export interface SendOutcome {
@@ -30,8 +32,7 @@ export class SendWaiter implements AppendWaiter, SendResponse, RequestHead {
   transactionId: string | null = null
   /** The recall handle of a timer message; null for other messages. */
   recallHandle: string | null = null
-  /** The logical queue that is reported to the client; null if it names physical ones. */
-  logical: SentTo | null = null
+  rewrite: ResponseRewrite | null = null
   batchPhysicalOffsets: readonly number[] | null = null
   /** Monotonic time of arrival, ms; 0 if response times are not measured. */
   arrivedMs = 0
@@ -58,7 +59,7 @@ export class SendWaiter implements AppendWaiter, SendResponse, RequestHead {
     outcome: SendOutcome,
     connection: Connection,
     header: SendHeader,
-    target: { topic: string; queueId: number; storedQueueId: number },
+    stored: { topic: string; queueId: number },
     bytes: number
   ) {
     this.#outcome = outcome
@@ -69,9 +70,8 @@ export class SendWaiter implements AppendWaiter, SendResponse, RequestHead {
     this.serializeType = header.serializeType
     const { producerId, sequence } = header
     this.sendId = producerId === 0 ? null : { producerId, sequence }
-    this.topic = target.topic
-    this.queueId = target.queueId
-    this.storedQueueId = target.storedQueueId
+    this.topic = stored.topic
+    this.queueId = this.storedQueueId = stored.queueId
     this.bytes = bytes
   }
 

@@ -4,13 +4,14 @@ import {
   MessageProperty,
   type MessageType,
   messageTypeOf,
+  RETRY_PREFIX,
+  type SendHeader,
   topicTypeOf
 } from '../../../protocol/index.ts'
 import type { TopicSettings } from '../../../store/index.ts'
 import type { PropertyScan } from './propertyScan.ts'
 
 const SHARDING_KEY = Buffer.from(MessageProperty.SHARDING_KEY)
-const TRANSACTION = Buffer.from(MessageProperty.TRAN_MSG)
 const range = new ByteRange()
 
 /**
@@ -46,8 +47,12 @@ export function typeProblem(
   return `TopicMessageType validate failed, the expected type is ${expected}, but actual type is ${actual}`
 }
 
-/** Returns whether another group may store a send. A transaction is ended where it was sent. */
-export function isForwardable(properties: Buffer): boolean {
-  if (!findProperty(properties, 0, properties.length, TRANSACTION, range)) return true
-  return properties.toString('latin1', range.start, range.end).toLowerCase() !== 'true'
+/**
+ * Returns whether TRAN_MSG = true makes this a half message. A message that a consumer sends back
+ * is not one, although a committed message keeps the property.
+ */
+export function isHalf(header: SendHeader, properties: PropertyScan): boolean {
+  if (!properties.isTransaction) return false
+  const isRetry = properties.delayLevel > 0 || header.topic.startsWith(RETRY_PREFIX)
+  return !(header.reconsumeTimes > 0 && isRetry)
 }

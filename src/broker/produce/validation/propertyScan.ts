@@ -59,6 +59,20 @@ const FIRST_OF_DISPATCH = DISPATCH_NAME[0]
 const FIRST_OF_PRIORITY = PRIORITY_NAME[0]
 /** First letter of TRAN_MSG and TIMER_…. */
 const FIRST_OF_T = TRANSACTION_NAME[0]
+/** Most messages have TAGS, which need not be compared with those names. */
+const SECOND_OF_TAGS = MessageProperty.TAGS.charCodeAt(1)
+
+/** Bits for the properties that need a feature. They select its `SendStage`. */
+export const Selector = {
+  /** A DELAY above 0, or one that is not a number. */
+  delayLevel: 1,
+  timer: 2,
+  transaction: 4,
+  priority: 8,
+  /** A lite topic, or INNER_MULTI_DISPATCH. */
+  lightQueue: 16,
+  deduplicationKey: 32
+} as const
 
 function startsWith(bytes: Uint8Array, at: number, end: number, name: Uint8Array): boolean {
   if (at + name.length >= end || bytes[at + name.length] !== NAME_END) return false
@@ -115,10 +129,11 @@ function parseLevel(bytes: Uint8Array, at: number, end: number): number {
 export class PropertyScan {
   readonly bytes: Buffer = Buffer.allocUnsafe(PROPERTIES_BYTES_MAX + ADDITIONS_MAX)
   length = 0
+  /** The `Selector` bits of the properties; 0 for a plain message. */
+  selectors = 0
   /** Value of DELAY; 0 if absent, NaN if it is not a number. */
   delayLevel = 0
   isTransaction: boolean = false
-  hasDeduplicationKey: boolean = false
   /** Value of WAIT: whether the client waits for slaves. */
   waits: boolean = true
   /** Value of _SYS_MSG_PRIORITY_; -1 if absent or not a non-negative integer. */
@@ -141,7 +156,7 @@ export class PropertyScan {
 
   /** Whether the message is deferred before it reaches its queue, for any reason. */
   get isDelayedOrHalf(): boolean {
-    return this.isTransaction || this.isTimer || !(this.delayLevel <= 0)
+    return (this.selectors & (Selector.delayLevel | Selector.timer | Selector.transaction)) !== 0
   }
 
   /** Returns false if the properties exceed a stored message's limit. */
@@ -149,7 +164,7 @@ export class PropertyScan {
     this.length = 0
     this.delayLevel = 0
     this.isTransaction = false
-    this.hasDeduplicationKey = false
+    this.selectors = 0
     this.waits = true
     this.priority = -1
     this.lite.start = this.lite.end = 0
@@ -167,7 +182,7 @@ export class PropertyScan {
       const first = source[at]
       if (first === FIRST_OF_SENDER) this.#mayNameSender = true
       if (first === FIRST_OF_DEDUPLICATION && startsWith(source, at, end, DEDUPLICATION_NAME))
-        this.hasDeduplicationKey = true
+        this.selectors |= Selector.deduplicationKey
       const isWait = first === FIRST_OF_WAIT && startsWith(source, at, end, WAIT_NAME)
       if (isWait) this.waits = (source[at + WAIT_NAME.length + 1]! | LOWER_CASE) === LETTER_T
       const keep = !(
@@ -178,7 +193,9 @@ export class PropertyScan {
         (first === FIRST_OF_DISPATCH && this.#isDispatch(source, at, end))
       )
       const isRelevant =
-        first === FIRST_OF_DELAY || first === FIRST_OF_T || first === FIRST_OF_PRIORITY
+        first === FIRST_OF_DELAY ||
+        first === FIRST_OF_PRIORITY ||
+        (first === FIRST_OF_T && source[at + 1] !== SECOND_OF_TAGS)
       const copiedTo = to
       if (keep) while (at < end && source[at] !== PAIR_END) target[to++] = source[at++]!
       else while (at < end && source[at] !== PAIR_END) at++
@@ -197,8 +214,10 @@ export class PropertyScan {
   translate(language: number, clock: Pick<Clock, 'wallMs'>): boolean {
     // A message that is sent on still has the time that it has waited for.
     const hasOnsTime = this.#onsTime !== '' && Number(this.#onsTime) > clock.wallMs()
-    if (hasOnsTime && !this.isTimer && this.delayLevel === 0)
+    if (hasOnsTime && !this.isTimer && this.delayLevel === 0) {
       this.timers = new Map([[MessageProperty.TIMER_DELIVER_MS, this.#onsTime]])
+      this.#select()
+    }
     if (!hasTtlInSeconds(language) || !this.#find(REQUESTER_NAME) || !this.#find(TTL_NAME))
       return true
     const { start, end } = this.#range
@@ -213,6 +232,11 @@ export class PropertyScan {
     return topic.startsWith(RETRY_PREFIX) && this.#find(RETRY_TOPIC_NAME)
   }
 
+  /** Returns the value of a scanned property; null if it is absent. */
+  text(name: Buffer): string | null {
+    return this.#find(name) ? textTo(this.bytes, this.#range.start, this.#range.end) : null
+  }
+
   #find(name: Buffer): boolean {
     return findProperty(this.bytes, 0, this.length, name, this.#range)
   }
@@ -222,6 +246,7 @@ export class PropertyScan {
       return startsWith(source, start, end, DISPATCH_OFFSETS_NAME)
     const at = start + DISPATCH_NAME.length + 1
     this.dispatch = textTo(source, at, indexOfEnd(source, at, end))
+    this.#select()
     return true
   }
 
@@ -246,6 +271,18 @@ export class PropertyScan {
         this.timers ??= new Map()
         this.timers.set(name, textTo(source, start + bytes.length + 1, end))
       }
+    this.#select()
+  }
+
+  /** Derives the selectors anew, because the last value of a repeated property counts. */
+  #select(): void {
+    this.selectors =
+      (this.selectors & Selector.deduplicationKey) |
+      (this.delayLevel <= 0 ? 0 : Selector.delayLevel) |
+      (this.isTimer ? Selector.timer : 0) |
+      (this.isTransaction ? Selector.transaction : 0) |
+      (this.priority >= 0 ? Selector.priority : 0) |
+      (this.isLite || this.dispatch !== '' ? Selector.lightQueue : 0)
   }
 
   get isLite(): boolean {

@@ -1,4 +1,5 @@
-import { DEDUPLICATION_KEY, ResponseCode } from '../../../protocol/index.ts'
+import { ResponseCode } from '../../../protocol/index.ts'
+import { Selector } from './propertyScan.ts'
 
 /** Why a message is not stored. */
 export interface SendRejection {
@@ -37,7 +38,12 @@ export function forbidden(topic: string): SendRejection {
   }
 }
 
-export const UNUSABLE_KEY: SendRejection = {
-  code: ResponseCode.MESSAGE_ILLEGAL,
-  remark: `${DEDUPLICATION_KEY} needs a single send of a RocketMQ producer: batches, transactions, jobs and gateways do not support it`
+export function illegal(remark: string): SendRejection {
+  return { code: ResponseCode.MESSAGE_ILLEGAL, remark }
+}
+
+/** Rejects a message whose `Selector` bits need features that this broker was built without. */
+export function unsupported(selectors: number): SendRejection {
+  const names = Object.entries(Selector).flatMap(([name, bit]) => (selectors & bit ? name : []))
+  return illegal(`this broker lacks a feature that the message needs: ${names.join(', ')}`)
 }

@@ -1,7 +1,7 @@
 // tier: thorough (a long series of cases)
 import t from 'tap'
 import { findings } from '../../../../src/broker/admin/conditions/index.ts'
-import { compactedBytesMax } from '../../../../src/broker/produce/validation/index.ts'
+import { compactedBytesMax } from '../../../../src/broker/features/compaction/compaction.ts'
 import {
   CancelList,
   decodeStoredMessages,

@@ -1,8 +1,8 @@
 // tier: thorough (takes seconds)
 import t from 'tap'
 import { PendingIndex } from '../../../../src/broker/admin/tracking/pendingIndex.ts'
+import { OtherGroups } from '../../../../src/broker/features/forwarding/otherGroups.ts'
 import { Backpressure } from '../../../../src/broker/features/quotas/backpressure.ts'
-import { OtherGroups } from '../../../../src/broker/features/staticTopics/index.ts'
 import { isPreSubscribed, precedesTopic } from '../../../../src/broker/metadata/groups/index.ts'
 import { endOfTick, MemoryBudget } from '../../../../src/platform/index.ts'
 import { RequestCode, ResponseCode, request, response } from '../../../../src/protocol/index.ts'

@@ -1,0 +1,51 @@
+import { settlesWithin } from '../../../platform/index.ts'
+import {
+  decodeProperties,
+  isOneway,
+  MessageProperty,
+  type RemotingCommand,
+  RequestCode
+} from '../../../protocol/index.ts'
+import type { TopicSettings } from '../../../store/index.ts'
+import type { MetadataContext } from '../../metadata/context.ts'
+import type { PendingSend, SendStage } from '../../produce/stages.ts'
+import { FENCED, type SendValidator } from '../../produce/validation/index.ts'
+import { forwardRejection } from '../accounts/steering.ts'
+import { type ForwardContext, forwardToOwner } from './forward.ts'
+
+type Needs = ForwardContext & Pick<MetadataContext, 'platform' | 'topics'>
+
+/** A held send is rejected before its producer's default timeout of 3 s, ms. */
+const HELD_MS_MAX = 2_000
+
+/** Makes sends wait while their topic is held, and follow it once it has moved to another group. */
+export function divertedSends(broker: Needs, { stages, properties }: SendValidator): SendStage {
+  const { topics, platform, gate } = broker
+  topics.holds.onChange = () => stages.refresh()
+  return {
+    appliesTo: topic => topics.isDiverted(topic),
+    async divert(send: PendingSend, topic: TopicSettings): Promise<RemotingCommand | null> {
+      const { request } = send
+      const hold = topics.holds.get(topic.topicName)
+      if (hold !== undefined) {
+        if (await settlesWithin(platform.clock, HELD_MS_MAX, hold.released)) return await send.run()
+        // The producer of a one-way send would not learn of a rejection.
+        return isOneway(request) ? await send.run() : send.rejected(FENCED)
+      }
+      if (!isForwardable(send)) return send.rejected(FENCED)
+      const rejection = forwardRejection(properties, send, gate)
+      if (rejection !== null) return send.rejected(rejection)
+      const { brokerName: bname, atMs: gen } = topic.successor!
+      return await forwardToOwner(request, { bname, gen }, broker, { account: send.caller.account })
+    }
+  }
+}
+
+/**
+ * Returns whether another group may store a send. A transaction is ended where it was sent, and a
+ * job's header is no longer the signed one.
+ */
+function isForwardable({ header, request, hasOwnAppend }: PendingSend): boolean {
+  if (hasOwnAppend || request.code === RequestCode.SEND_JOB) return false
+  return decodeProperties(header.properties).get(MessageProperty.TRAN_MSG)?.toLowerCase() !== 'true'
+}
