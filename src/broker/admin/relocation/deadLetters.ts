@@ -23,13 +23,13 @@ import {
   QuotaUsage,
   subjectOf
 } from '../../../store/index.ts'
-import { type Mark, storeOnce } from '../../core/due/index.ts'
 import type { Feature } from '../../core/feature.ts'
 import { Yielder } from '../../core/largeResponses.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { RELOCATION_BYTES_MAX, RELOCATION_PAUSE_MS } from '../../core/pinned.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import { storedMessages } from '../../features/drain/step.ts'
+import { type Mark, storeOnce } from '../../features/due/index.ts'
 import { isCopying, isRollingBack } from '../../features/migration/migrationState.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
 

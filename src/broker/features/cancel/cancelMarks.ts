@@ -20,13 +20,13 @@ import {
   type Store,
   subjectOf
 } from '../../../store/index.ts'
-import { type Mark, storeOnce } from '../../core/due/index.ts'
 import type { Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import { queryOtherMembers } from '../../metadata/clients/consumerIds.ts'
-import type { ScheduleContext } from '../../schedule/context.ts'
 import { markerName, markerRecord, wasCancelled } from '../deduplication/markers.ts'
+import { type Mark, storeOnce } from '../due/index.ts'
+import type { ScheduleContext } from '../pending/context.ts'
 import { mayHaveRun } from '../pop/leasedGroups.ts'
 import { hasForeignPullers } from '../workers/pullers.ts'
 import type { Copy } from './copies.ts'

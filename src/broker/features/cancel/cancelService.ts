@@ -20,10 +20,10 @@ import { hiddenReason, subjectOf } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Feature } from '../../core/feature.ts'
 import { type Caller, catching, type Handlers } from '../../core/handler.ts'
-import type { ScheduleContext } from '../../schedule/context.ts'
 import { holdLog } from '../deduplication/holdLog.ts'
 import { wasCancelled } from '../deduplication/markers.ts'
 import type { JobSends } from '../deduplication/sendJob.ts'
+import type { ScheduleContext } from '../pending/context.ts'
 import { mayHaveMoved, type TimerService } from '../timers/index.ts'
 import {
   CancelMarks,

@@ -12,8 +12,8 @@ import {
 } from '../../../protocol/index.ts'
 import { hiddenReason, type Store, subjectOf, type TimerRef } from '../../../store/index.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
-import type { ScheduleContext } from '../../schedule/context.ts'
 import { unreadableError } from '../deduplication/markers.ts'
+import type { ScheduleContext } from '../pending/context.ts'
 
 /** Maximum number of a topic's messages with one key that a request inspects. */
 export const COPIES_MAX = 1_000

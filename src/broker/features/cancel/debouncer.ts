@@ -7,7 +7,6 @@ import {
   SystemTopic
 } from '../../../protocol/index.ts'
 import { type Command, hiddenReason, subjectOf, type TimerRef } from '../../../store/index.ts'
-import type { ScheduleContext } from '../../schedule/context.ts'
 import type { EarlierSend } from '../deduplication/duplicates.ts'
 import type { Replaced } from '../deduplication/markedSends.ts'
 import {
@@ -20,6 +19,7 @@ import {
   wasCancelled,
   wasReplaced
 } from '../deduplication/markers.ts'
+import type { ScheduleContext } from '../pending/context.ts'
 import type { TimerService } from '../timers/index.ts'
 import { type CancelMarks, type Deliveries, TooManyMarksError } from './cancelMarks.ts'
 import {

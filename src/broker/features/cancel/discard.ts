@@ -10,8 +10,8 @@ import {
   response,
   SystemTopic
 } from '../../../protocol/index.ts'
-import type { ScheduleContext } from '../../schedule/context.ts'
 import { resolveRejection } from '../accounts/auth/index.ts'
+import type { ScheduleContext } from '../pending/context.ts'
 import type { CancelMarks } from './cancelMarks.ts'
 import type { Copy } from './copies.ts'
 

@@ -12,9 +12,7 @@ import {
 } from '../../../protocol/index.ts'
 import { mandatory } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
-import { storeOnce } from '../../core/due/index.ts'
 import type { Caller, Handlers } from '../../core/handler.ts'
-import type { ScheduleContext } from '../../schedule/context.ts'
 import {
   type EarlierSend,
   lastSent,
@@ -24,6 +22,8 @@ import {
 import { holdLog } from '../deduplication/holdLog.ts'
 import { earlierMarker, findMarker, markerName } from '../deduplication/markers.ts'
 import { asSend, type JobSends, NO_ID, propertiesOfSend } from '../deduplication/sendJob.ts'
+import { storeOnce } from '../due/index.ts'
+import type { ScheduleContext } from '../pending/context.ts'
 import type { TimerService } from '../timers/index.ts'
 import type { CancelMarks, Deliveries } from './cancelMarks.ts'
 import { type Copy, findCopies, findRetried, findWaiting, groupsOf } from './copies.ts'

@@ -42,9 +42,9 @@ import {
   type SendRejection,
   type SendValidator
 } from '../../produce/validation/index.ts'
-import type { ScheduleContext } from '../../schedule/context.ts'
 import { illegal, keyRejection, topicRejection } from '../deduplication/checks.ts'
 import type { Drain, DrainStep } from '../drain/step.ts'
+import type { ScheduleContext } from '../pending/context.ts'
 import { isSuspended } from './jobAccess.ts'
 import {
   accountOf,

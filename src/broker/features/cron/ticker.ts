@@ -7,12 +7,12 @@ import {
   type Payer,
   QuotaUsage
 } from '../../../store/index.ts'
-import { AT_ONCE, type DueJob, DueQueue, DueWork, RETRY_MS } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { SendRejection } from '../../produce/validation/index.ts'
-import type { ScheduleContext } from '../../schedule/context.ts'
 import { markerName, markerRecord } from '../deduplication/markers.ts'
+import { AT_ONCE, type DueJob, DueQueue, DueWork, RETRY_MS } from '../due/index.ts'
 import { forwardIfQueueMoved } from '../forwarding/lateMessages.ts'
+import type { ScheduleContext } from '../pending/context.ts'
 import { checkOwner, isSuspended } from './jobAccess.ts'
 import {
   accountOf,

@@ -1,9 +1,9 @@
 import { SystemTopic } from '../../../protocol/index.ts'
 import { dropIfHidden, type MessageInput, type QueueUnit, subjectIn } from '../../../store/index.ts'
-import { AT_ONCE, type DueJob, DueWork, NEVER, RETRY_MS } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import type { ScheduleContext } from '../../schedule/context.ts'
 import { relocatedMarker } from '../deduplication/markers.ts'
+import { AT_ONCE, type DueJob, DueWork, NEVER, RETRY_MS } from '../due/index.ts'
+import type { ScheduleContext } from '../pending/context.ts'
 import { asTimerMessage, deliveryAt, readPending } from '../pending/delivery.ts'
 import type { PostponedDelays } from './postponed.ts'
 

@@ -1,7 +1,7 @@
 import { SystemTopic } from '../../../protocol/index.ts'
-import type { DueJob } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import type { ScheduleContext } from '../../schedule/context.ts'
+import type { DueJob } from '../due/index.ts'
+import type { ScheduleContext } from '../pending/context.ts'
 import { DelayLevel } from './delayLevel.ts'
 import { PostponedDelays } from './postponed.ts'
 

@@ -2,7 +2,7 @@ import { SystemTopic } from '../../../protocol/index.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { SendStage } from '../../produce/stages.ts'
 import { ILLEGAL, illegal, Selector } from '../../produce/validation/index.ts'
-import type { ScheduleContext } from '../../schedule/context.ts'
+import type { ScheduleContext } from '../pending/context.ts'
 import { DelayLevels } from './delayLevels.ts'
 import { delayedCount, pinnedDelays } from './pinned.ts'
 

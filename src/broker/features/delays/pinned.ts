@@ -2,7 +2,7 @@ import { pause } from '../../../platform/index.ts'
 import { SystemTopic } from '../../../protocol/index.ts'
 import type { Store } from '../../../store/index.ts'
 import { type PinnedMessages, RELOCATION_PAUSE_MS } from '../../core/pinned.ts'
-import type { ScheduleContext } from '../../schedule/context.ts'
+import type { ScheduleContext } from '../pending/context.ts'
 import { DelayLevels } from './delayLevels.ts'
 import { POSTPONED } from './postponed.ts'
 

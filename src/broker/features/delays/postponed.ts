@@ -1,7 +1,7 @@
 import { CLUSTER, numberLists, ValueMap } from '../../../store/index.ts'
-import { AT_ONCE, type DueJob, DueWork, NEVER } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import type { ScheduleContext } from '../../schedule/context.ts'
+import { AT_ONCE, type DueJob, DueWork, NEVER } from '../due/index.ts'
+import type { ScheduleContext } from '../pending/context.ts'
 import { deliveryAt } from '../pending/delivery.ts'
 
 type Needs = Pick<

@@ -31,11 +31,11 @@ import {
 } from '../../../store/index.ts'
 import type { AdminContext } from '../../admin/context.ts'
 import { ownRecord, STORED_GROUPS } from '../../cluster/registration/storedGroups.ts'
-import { storeOnce } from '../../core/due/index.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { newTopic } from '../../metadata/topics/index.ts'
 import { markerRecord } from '../deduplication/markers.ts'
+import { storeOnce } from '../due/index.ts'
 import { copyForTopic } from '../pending/delivery.ts'
 import type { Drain } from './step.ts'
 

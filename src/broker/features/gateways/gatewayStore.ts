@@ -30,7 +30,6 @@ import {
   ValueMap
 } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
-import { storeOnce } from '../../core/due/index.ts'
 import type { Handlers } from '../../core/handler.ts'
 import type { SendPath } from '../../produce/send/index.ts'
 import {
@@ -42,6 +41,7 @@ import {
   type SendRejection
 } from '../../produce/validation/index.ts'
 import type { DeliveryContext } from '../delivery/context.ts'
+import { storeOnce } from '../due/index.ts'
 import { applyChanges, commandOf, rejectionEntry } from './changes.ts'
 import { deniedMessages } from './deniedMessages.ts'
 import type { GatewayPops } from './pops.ts'

@@ -9,8 +9,8 @@
  */
 
 import { endOfTick, extended } from '../../../platform/index.ts'
-import { DueAlarm } from '../../core/due/index.ts'
 import { type PopMember, RECHECK_MS } from '../delivery/recipients.ts'
+import { DueAlarm } from '../due/index.ts'
 import { CHANGEOVER_POLL_MS } from './changeover.ts'
 import { type KeyedHost, policyOf } from './host.ts'
 import type { Worker } from './key.ts'

@@ -8,7 +8,7 @@ import {
   type KeyState,
   PackedRows
 } from '../../../store/index.ts'
-import { DueQueue } from '../../core/due/index.ts'
+import { DueQueue } from '../due/index.ts'
 import { Key, type Stage } from './key.ts'
 
 /** Columns of a key, NaN unless it is evicted. RESUME is also NaN if its list is complete. */

@@ -8,7 +8,7 @@ import {
   type KeyState,
   RETRY_QUEUE_ID
 } from '../../../store/index.ts'
-import { DueQueue } from '../../core/due/index.ts'
+import { DueQueue } from '../due/index.ts'
 import { EvictedKeys } from './evictedKeys.ts'
 import { Key, STAGES, type Stage, type Worker } from './key.ts'
 import { ReadyKeys } from './readyKeys.ts'

@@ -1,10 +1,10 @@
 import { getQueueId, retryTopic } from '../../../protocol/index.ts'
 import { dropIfHidden, type MessageInput, STRANDED, subjectIn } from '../../../store/index.ts'
-import { type DueJob, DueWork, NEVER } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import type { DeliveryContext } from '../delivery/context.ts'
 import { queuesOf } from '../delivery/remainingRetries.ts'
+import { type DueJob, DueWork, NEVER } from '../due/index.ts'
 import { copyForTopic } from '../pending/delivery.ts'
 
 const POLL_MS = 1_000

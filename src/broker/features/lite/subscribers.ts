@@ -7,7 +7,7 @@ import {
   popQueueName,
   type Store
 } from '../../../store/index.ts'
-import { DueQueue } from '../../core/due/index.ts'
+import { DueQueue } from '../due/index.ts'
 import type { LitePopRequest } from './litePopRequest.ts'
 
 /** Interval for checking blocked lite topics, in ms. */

@@ -18,12 +18,12 @@ import {
   type PopCheckpoint,
   subjectOf
 } from '../../../store/index.ts'
-import { AT_ONCE, type DueJob, DueQueue, DueWork, type Mark } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { cancelledMarker, isReplacedRetry } from '../deduplication/markers.ts'
 import { recordFailure } from '../deduplication/traceMarkers.ts'
 import type { DeliveryContext } from '../delivery/context.ts'
 import { fitsFailure } from '../delivery/retryMessage.ts'
+import { AT_ONCE, type DueJob, DueQueue, DueWork, type Mark } from '../due/index.ts'
 import { earlierFailures, type FailedCopy, FailedMessages } from '../failed/index.ts'
 import { ABORTED, abortFailure } from '../workers/abortedJobs.ts'
 import { type InFlight, positionOf } from './inFlight.ts'

@@ -11,13 +11,13 @@ import {
   type PopQueueRef,
   subjectIn
 } from '../../../store/index.ts'
-import { storeOnce } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import { readsByPop } from '../assignment/index.ts'
 import type { DeliveryContext } from '../delivery/context.ts'
 import type { PopPolls } from '../delivery/polls.ts'
 import { nextOffsetOf, queuesOf } from '../delivery/remainingRetries.ts'
+import { storeOnce } from '../due/index.ts'
 import { FailedMessages } from '../failed/index.ts'
 import { copyForTopic } from '../pending/delivery.ts'
 import { hasForeignPullers, isPulled } from '../workers/pullers.ts'

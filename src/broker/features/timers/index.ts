@@ -1,6 +1,6 @@
 import { ON_DISK } from '../../core/families.ts'
 import type { Feature } from '../../core/feature.ts'
-import type { ScheduleContext } from '../../schedule/context.ts'
+import type { ScheduleContext } from '../pending/context.ts'
 import { pinnedTimers } from './pinned.ts'
 import { mayHaveMoved, recallMessage, recordMovedTimers } from './recall.ts'
 import { switchTimerEngine } from './switchEngine.ts'

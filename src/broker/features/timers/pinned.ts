@@ -6,7 +6,7 @@ import {
   RELOCATION_PAUSE_MS,
   SIZE_SAMPLES
 } from '../../core/pinned.ts'
-import type { ScheduleContext } from '../../schedule/context.ts'
+import type { ScheduleContext } from '../pending/context.ts'
 import type { TimerService } from './timerService.ts'
 
 /** Maximum number of timer messages per lookup. */

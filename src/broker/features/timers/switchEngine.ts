@@ -1,6 +1,6 @@
 import { ResponseCode, response } from '../../../protocol/index.ts'
 import type { Handlers } from '../../core/handler.ts'
-import type { ScheduleContext } from '../../schedule/context.ts'
+import type { ScheduleContext } from '../pending/context.ts'
 
 const FILE_TIME_WHEEL = 'F'
 const ROCKSDB_TIMELINE = 'R'

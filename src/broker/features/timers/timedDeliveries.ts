@@ -4,11 +4,11 @@ import {
   PROPERTIES_BYTES_MAX
 } from '../../../protocol/index.ts'
 import type { MessageInput, Store, TimerRef } from '../../../store/index.ts'
-import { AT_ONCE, type DueJob, DueWork, type Mark, NEVER, RETRY_MS } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { pairText } from '../../produce/validation/propertyScan.ts'
-import type { ScheduleContext } from '../../schedule/context.ts'
 import { relocatedMarker } from '../deduplication/markers.ts'
+import { AT_ONCE, type DueJob, DueWork, type Mark, NEVER, RETRY_MS } from '../due/index.ts'
+import type { ScheduleContext } from '../pending/context.ts'
 import {
   deliveryAt,
   readPending,

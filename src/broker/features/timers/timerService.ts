@@ -1,7 +1,7 @@
 import type { MessageInput, TimerRef } from '../../../store/index.ts'
-import { type DueJob, storeOnce } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import type { ScheduleContext } from '../../schedule/context.ts'
+import { type DueJob, storeOnce } from '../due/index.ts'
+import type { ScheduleContext } from '../pending/context.ts'
 import { earlyDeliveryAt } from '../pending/delivery.ts'
 import { mayHaveBeenDue, TimedDeliveries, timersDone } from './timedDeliveries.ts'
 

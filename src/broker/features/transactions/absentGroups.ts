@@ -1,5 +1,5 @@
 import type { Clock, Timer } from '../../../platform/index.ts'
-import { DueQueue } from '../../core/due/index.ts'
+import { DueQueue } from '../due/index.ts'
 import type { CheckTarget } from './checkProducers.ts'
 
 /** Interval for polling whether producers have reconnected, in ms. */

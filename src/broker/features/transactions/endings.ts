@@ -1,7 +1,7 @@
 import { KeyedMutex, pause } from '../../../platform/index.ts'
 import { type AppendRejection, CLUSTER, type MessageInput } from '../../../store/index.ts'
-import { storeOnce } from '../../core/due/index.ts'
 import type { ProduceContext } from '../../produce/context.ts'
+import { storeOnce } from '../due/index.ts'
 
 type Needs = Pick<
   ProduceContext,

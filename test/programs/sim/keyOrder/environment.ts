@@ -1,6 +1,6 @@
 /** The broker's dispatcher and the store's tables, over a simulated log and clock. */
 import { setImmediate as microtasksDone } from 'node:timers/promises'
-import { DueQueue } from '../../../../src/broker/core/due/dueQueue.ts'
+import { DueQueue } from '../../../../src/broker/features/due/dueQueue.ts'
 import { KeyDispatcher } from '../../../../src/broker/features/keyed/dispatcher.ts'
 import type { KeyedHost, KeyedLimits } from '../../../../src/broker/features/keyed/host.ts'
 import type { Operation } from '../../../../src/broker/features/keyed/operations.ts'

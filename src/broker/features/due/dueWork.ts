@@ -1,7 +1,7 @@
 import { endOfTick, MemoryReservation, reasonOf } from '../../../platform/index.ts'
 import type { AppendRejection, MessageInput } from '../../../store/index.ts'
 import { DeliveryPool, LARGE_MESSAGE_BYTES, PRELOAD_MESSAGES } from '../../../store/index.ts'
-import type { LeaderTerm } from '../leaderTerm.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { DueAlarm } from './alarm.ts'
 import { type DueContext, type Mark, storeOnce } from './storeOnce.ts'
 

@@ -8,10 +8,10 @@ import {
   type Payer,
   StoreError
 } from '../../../store/index.ts'
-import type { CoreContext } from '../context.ts'
-import { awaitsDeletion, deletedTopicOf } from '../deletedTopics.ts'
-import type { AppendResult, LeaderTerm } from '../leaderTerm.ts'
-import { storedBytes } from '../stats/index.ts'
+import type { CoreContext } from '../../core/context.ts'
+import { awaitsDeletion, deletedTopicOf } from '../../core/deletedTopics.ts'
+import type { AppendResult, LeaderTerm } from '../../core/leaderTerm.ts'
+import { storedBytes } from '../../core/stats/index.ts'
 
 /** The parts of a broker that due work needs. */
 export interface DueContext extends Pick<CoreContext, 'platform' | 'logger' | 'store' | 'stats'> {
