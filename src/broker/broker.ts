@@ -3,6 +3,7 @@ import { type Logger, type MetricFamily, ownVersion, type Platform } from '../pl
 import type { RemotingClient, RemotingServer } from '../remoting/index.ts'
 import type { WritableStore } from '../store/index.ts'
 import type { AdminContext } from './admin/context.ts'
+import { MemberAdmission } from './cluster/admission.ts'
 import { Member } from './cluster/member.ts'
 import { Placements, Registration } from './cluster/registration/index.ts'
 import type { LiveConfig } from './config/index.ts'
@@ -13,17 +14,17 @@ import type { LeaderTerm } from './core/leaderTerm.ts'
 import { FairLimits, StateMemory } from './core/limits/index.ts'
 import { MemberLinks } from './core/members/memberLinks.ts'
 import { BrokerStats, MemoryReports, RuntimeRates } from './core/stats/index.ts'
-import { AccountsLease } from './features/accounts/accountsLease.ts'
 import type { AccessControl } from './features/accounts/acl/index.ts'
 import { BrokerAudit } from './features/accounts/audit/index.ts'
 import { AccountChanges, AuthService, brokerGate } from './features/accounts/auth/index.ts'
 import { ClusterMetadata } from './features/clusterMetadata/index.ts'
 import { OtherGroups } from './features/forwarding/otherGroups.ts'
+import { Migrating } from './features/migration/migrating.ts'
 import type { Migration } from './features/migration/migration.ts'
 import { Quotas } from './features/quotas/index.ts'
 import { Sites } from './features/sites/index.ts'
 import type { ActingLocks } from './features/slaves/actingLocks.ts'
-import { BufferedOffsets } from './features/slaves/index.ts'
+import { Slaves } from './features/slaves/index.ts'
 import { FilterCache } from './features/sqlFilter/index.ts'
 import { createFeatures, type Features } from './features.ts'
 import { type ConsumerTable, clientTables, type ProducerTable } from './metadata/clients/index.ts'
@@ -73,7 +74,9 @@ export class Broker implements AdminContext {
   readonly access: AccessControl | null
   readonly auth: AuthService
   readonly gate: AccessGate
-  readonly accountsLease: AccountsLease = new AccountsLease(this)
+  readonly admission: MemberAdmission = new MemberAdmission(this)
+  readonly slaves: Slaves
+  readonly migrating: Migrating
   readonly audit: BrokerAudit
   readonly accountChanges: AccountChanges
   readonly members: MemberLinks
@@ -82,7 +85,6 @@ export class Broker implements AdminContext {
   readonly startedMs: number
   readonly member: Member
   readonly #beganMs: number
-  readonly #bufferedOffsets: BufferedOffsets | null
   readonly #features: Features
   #stopping: Promise<void> | null = null
 
@@ -99,7 +101,7 @@ export class Broker implements AdminContext {
     this.address = parts.address
     this.storeHost = parts.storeHost
     this.members = new MemberLinks(parts)
-    this.sites = new Sites(parts, parts.siteFile, parts.restart, () => this.registration.otherLogs)
+    this.sites = new Sites(this, parts.siteFile, parts.restart)
     this.startedMs = platform.clock.wallMs()
     this.#beganMs = platform.clock.monotonicMs()
     this.audit = new BrokerAudit(this, parts.auditFiles)
@@ -131,11 +133,9 @@ export class Broker implements AdminContext {
         this.consumers.find(group) !== undefined || this.#features.isPopping(group)
     })
     this.forbidden = new ForbiddenReads(this)
-    this.#bufferedOffsets = BufferedOffsets.of({ ...parts, members: this.members })
     this.offsets = new OffsetService(
       this,
-      new CommitOrder(platform.clock, () => config.settings.idleMs),
-      this.#bufferedOffsets
+      new CommitOrder(platform.clock, () => config.settings.idleMs)
     )
     this.resets = new PendingResets(this)
     this.stats = new BrokerStats(
@@ -162,9 +162,10 @@ export class Broker implements AdminContext {
     })
     this.largeResponses = new LargeResponses(platform.clock)
     this.otherGroups = new OtherGroups(this)
-    this.member = new Member(this, store, this.sites, this.#bufferedOffsets)
-    if (parts.openMigration !== undefined) this.member.migrateWith(parts.openMigration)
-    this.#features = createFeatures(this, this.member, clients.feature, parts.fail)
+    this.member = new Member(this, store)
+    this.slaves = new Slaves(this)
+    this.migrating = new Migrating(this, parts.openMigration)
+    this.#features = createFeatures(this, clients.feature, parts.fail)
     const { all, handlers, fastPaths } = this.#features
     this.consumeHooks.install(all)
     this.member.install(all, handlers, fastPaths)
@@ -183,11 +184,11 @@ export class Broker implements AdminContext {
   }
 
   get migration(): Migration | null {
-    return this.member.migration
+    return this.migrating.migration
   }
 
   get actingLocks(): ActingLocks | null {
-    return this.member.actingLocks
+    return this.slaves.actingLocks
   }
 
   brokerId(): number {
@@ -203,7 +204,7 @@ export class Broker implements AdminContext {
   }
 
   lacksMaster(): boolean {
-    return this.#bufferedOffsets?.lacksMaster === true
+    return this.slaves.lacksMaster
   }
 
   lacksSlave(): boolean {
@@ -244,7 +245,9 @@ export class Broker implements AdminContext {
 
   async #stop(leaves?: () => Promise<boolean>): Promise<void> {
     this.logger.info('Broker stopping', { broker: this.config.settings.brokerName })
-    const outcome = await this.member.handOver(leaves)
+    const outcome = await this.member.handOver(async () => {
+      if ((await leaves?.()) === true) await this.slaves.link.leave()
+    })
     for (const feature of this.#features.all) feature.stop?.()
     await this.member.close(outcome)
     await this.client.close()

@@ -7,7 +7,7 @@ import { adminHandlers, adminMetadata } from './admin/requests/index.ts'
 import { removeTopic } from './admin/requests/topics.ts'
 import { Aborts, trackingHandlers } from './admin/tracking/index.ts'
 import { initialState } from './cluster/initialState.ts'
-import type { FastPaths, Member } from './cluster/member.ts'
+import type { FastPaths } from './cluster/member.ts'
 import { clusterGroups } from './cluster/registration/clusterGroups.ts'
 import { routeUpdates } from './cluster/registration/routeUpdates.ts'
 import { stateComparison } from './cluster/stateComparison.ts'
@@ -16,6 +16,7 @@ import { EarlierDeadLetters } from './core/earlierDeadLetters.ts'
 import { MetricFamilies } from './core/families.ts'
 import type { Feature } from './core/feature.ts'
 import { type Handler, type Handlers, handlersOf } from './core/handler.ts'
+import { AccountsLease } from './features/accounts/accountsLease.ts'
 import type { BrokerAudit } from './features/accounts/audit/index.ts'
 import { KeyActivation, secretRenewals, secretsStatus } from './features/accounts/rotation/index.ts'
 import { steeredSends } from './features/accounts/steering.ts'
@@ -97,15 +98,16 @@ function requests<Context>(handlers: Handlers<Context>): Feature<Context> {
 export function createFeatures(
   broker: AdminContext & {
     readonly sites: Sites
+    readonly slaves: Feature
+    readonly migrating: Feature
     readonly audit: BrokerAudit
     readonly quotas: Quotas
   },
-  member: Member,
   clientTracking: Feature,
   fail: (reason: string) => void
 ): Features {
   const { secrets, access, offsets } = broker
-  const sends = new SendPath(broker, member.acceptsNewWrites)
+  const sends = new SendPath(broker)
   const copies = SlaveAckWaiter.of(broker)
   const jobs = new JobSends(broker, sends, copies)
   const pulls = new PullPath(broker)
@@ -122,12 +124,12 @@ export function createFeatures(
     new PullMode(broker, reports)
   )
   const cancellations = new CancelService(broker, timers, jobs, modes)
-  const drains: DrainService = new DrainService(broker, sends.validator, () =>
+  const drains: DrainService = new DrainService(broker, () =>
     all.flatMap(({ drain }) => drain ?? [])
   )
   const all: Feature<typeof broker>[] = [
     // core
-    broker.accountsLease,
+    new AccountsLease(broker),
     broker.stats,
     broker.rates,
     quotas(broker),
@@ -158,7 +160,9 @@ export function createFeatures(
       term.find(MetadataExchange)?.listed(listing)
       void term.find(Placements)?.reconciliation.run()
     }),
-    requests(broker.sites.handlers()),
+    broker.slaves,
+    broker.sites,
+    broker.migrating,
     // produce
     sending(sends),
     new RepeatedSends(broker, sends),
@@ -217,7 +221,7 @@ export function createFeatures(
     brokerMetrics(broker),
     new OverviewService(broker),
     // Must be last: it registers this broker as leader, after which clients connect.
-    initialState(broker, member)
+    initialState(broker)
   ]
   sends.install(all)
   for (const kind of all.flatMap(({ metadata = [] }) => metadata))

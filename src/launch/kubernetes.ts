@@ -79,7 +79,7 @@ export class Kubernetes {
 
   async #reconcile(): Promise<void> {
     const clock = this.#clock
-    if (!this.#broker.member.acceptsWrites()) {
+    if (!this.#broker.admission.acceptsWrites()) {
       this.#dueMs = 0
       this.#isLabelled = false
       this.#broker.registration.advertiseLeaderAddress(true)

@@ -23,7 +23,7 @@ import { readAll } from './onCluster.ts'
 const HOUR_MS = 3_600_000
 
 async function offload(broker: Broker, body: string): Promise<void> {
-  await until(() => broker.member.acceptsWrites())
+  await until(() => broker.admission.acceptsWrites())
   await send(broker.store, message('T', 0, body))
   await toBucket(broker)
 }

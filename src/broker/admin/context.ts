@@ -9,6 +9,7 @@ import type { DeliveryContext } from '../features/delivery/context.ts'
 export interface AdminContext extends ClusterContext, DeliveryContext {
   readonly gate: ClusterContext['gate']
   readonly audit: ClusterContext['audit']
+  readonly admission: ClusterContext['admission']
   readonly largeResponses: LargeResponses
   /** Wall clock time of the start, ms. */
   readonly startedMs: number

@@ -54,7 +54,8 @@ export async function handleProbe(
 function ready(broker: Probed | null): TextResponse {
   if (broker === null) return failed('starting')
   const { leaderId, leaderless, behind } = broker.store.raft.status()
-  if (broker.member.rejectionReason !== null) return failed(broker.member.rejectionReason)
+  const { rejectionReason } = broker.admission
+  if (rejectionReason !== null) return failed(rejectionReason)
   if (leaderId !== null && (!broker.member.hasState() || behind > LAG_ENTRIES_MAX))
     return failed('copying the log of its group')
   const reason = leaderId === null ? (leaderless ?? 'no leader is known') : obstacle(broker)
@@ -62,24 +63,24 @@ function ready(broker: Probed | null): TextResponse {
 }
 
 /** Returns why a member serves no messages although its group has a leader; null if it does. */
-function obstacle({ member, clusterMetadata, registration, term }: Probed): string | null {
+function obstacle({ admission, clusterMetadata, registration, term }: Probed): string | null {
   if (clusterMetadata.isJoining) {
     const problem = term.find(MetadataExchange)?.joinProblem
     return `this new group lacks the metadata of its cluster${problem ? `: ${problem}` : ''}`
   }
   const other = registration.conflictingAddress
   if (other !== null) return `clients do not find this broker: ${other} has the same brokerName`
-  return member.accountsProblem ?? member.siteProblem
+  return admission.obstacle
 }
 
 /** Resolves when the broker starts or stops accepting writes, or after 0.8 s. */
 async function change(broker: Probed): Promise<void> {
   const { clock } = broker.platform
   const beganMs = clock.monotonicMs()
-  const before = broker.member.acceptsWrites()
+  const before = broker.admission.acceptsWrites()
   while (
     beganMs - broker.member.roleChangedMs > RECENT_CHANGE_MS &&
-    broker.member.acceptsWrites() === before &&
+    broker.admission.acceptsWrites() === before &&
     clock.monotonicMs() - beganMs < CHANGE_WAIT_MS
   )
     await pause(clock, CHANGE_POLL_MS)
@@ -87,7 +88,7 @@ async function change(broker: Probed): Promise<void> {
 
 async function leader(broker: Probed | null): Promise<TextResponse> {
   if (broker === null) return failed('starting')
-  if (broker.member.acceptsWrites()) {
+  if (broker.admission.acceptsWrites()) {
     // A leader that was partitioned or paused may not know yet that it has been replaced.
     const confirmed = broker.store.raft.readIndex().then(
       () => true,

@@ -1,23 +1,24 @@
 import type { Stalls } from '../../platform/index.ts'
 import type { QuarantinedStore } from '../../protocol/index.ts'
+import type { AdmissionRule } from '../core/admission.ts'
 import type { SecurityContext } from '../features/accounts/context.ts'
 import type { CopiedMaster } from '../features/migration/copiedMaster.ts'
+import type { MemberAdmission } from './admission.ts'
+import type { RunLocally } from './forward/index.ts'
 import type { Registration } from './registration/registration.ts'
 
 /** This broker's state in failovers between sites. */
 export interface SiteState {
-  /** Whether this broker may accept writes if it leads. */
-  readonly mayWrite: boolean
   /** Why the `siteWitness` lease has expired, which blocks writes; null if it has not. */
   readonly leaseProblem: string | null
+  readonly expiredLease: AdmissionRule
   /** Whether this broker is empty, and has to join the other site as a slave. */
   readonly follows: boolean
   /** See `RestoredStore`. */
   readonly restored: {
-    readonly awaitsMembers: boolean
     readonly isOutdated: boolean
     awaitedGroups: string | null
-    readonly onUpdated: Set<() => void>
+    readonly unconfirmed: AdmissionRule
     markUpdated(): Promise<void>
   }
   /** Returns the quarantined stores that are still on the disk. */
@@ -30,7 +31,14 @@ export interface ClusterContext extends SecurityContext {
   /** The RocketMQ master that the group copies; null if there is none. */
   readonly migration: CopiedMaster | null
   readonly sites: SiteState
-  readonly member: { readonly stalls: Stalls }
+  readonly admission: MemberAdmission
+  /** See `Member`. */
+  readonly member: {
+    readonly stalls: Stalls
+    readonly hold: RunLocally
+    readonly run: RunLocally
+    isRoutable(): boolean
+  }
   /** Returns 0 while this node leads and accepts writes, else the number in dLegerSelfId + 1. */
   brokerId(): number
   /** Returns whether this is a slave whose master is unavailable. */

@@ -6,7 +6,6 @@ import { ensureKeys } from '../core/members/keys.ts'
 import { MetadataExchange } from '../features/clusterMetadata/exchange/index.ts'
 import { JOINING } from '../features/clusterMetadata/index.ts'
 import type { ClusterContext } from './context.ts'
-import type { Member } from './member.ts'
 import { BEGAN_EMPTY } from './registration/formerLogs.ts'
 
 /** Initial retry backoff in ms. It doubles after each failure, up to the maximum. */
@@ -16,10 +15,11 @@ const RETRY_MAX_MS = 60_000
 const JOIN_WAIT_MS = 3_000
 
 /** Creates the system topics, built-in groups and initial users. */
-export function initialState(broker: ClusterContext, member: Member): Feature {
-  const create = (term: LeaderTerm): void => void createInitialState(broker, term, member)
+export function initialState(broker: ClusterContext): Feature {
+  const create = (term: LeaderTerm): void => void createInitialState(broker, term)
   broker.config.onChange(changed => {
-    if (changed.includes('autoCreateTopicEnable') && member.acceptsWrites()) create(broker.term)
+    if (changed.includes('autoCreateTopicEnable') && broker.admission.acceptsWrites())
+      create(broker.term)
   })
   return { lead: create }
 }
@@ -29,12 +29,8 @@ export function initialState(broker: ClusterContext, member: Member): Feature {
  * the term ends: without its system topics, a group cannot auto-create topics for
  * producers. Registers after each attempt, so that existing topics are not delayed.
  */
-async function createInitialState(
-  broker: ClusterContext,
-  term: LeaderTerm,
-  member: Member
-): Promise<void> {
-  const continues = (): boolean => term.isActive && !member.isStopping
+async function createInitialState(broker: ClusterContext, term: LeaderTerm): Promise<void> {
+  const continues = (): boolean => term.isActive && !broker.admission.isStopping
   for (let retries = 0; continues(); retries++) {
     const isCreated = await ensureInitialState(broker, term).then(
       () => true,

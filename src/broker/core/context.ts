@@ -2,9 +2,9 @@ import type { Logger, Platform } from '../../platform/index.ts'
 import type { RemotingClient, RemotingServer } from '../../remoting/index.ts'
 import type { Store } from '../../store/index.ts'
 import type { LiveConfig } from '../config/index.ts'
-import type { AccountsLease } from '../features/accounts/accountsLease.ts'
 import type { ClusterMetadata } from '../features/clusterMetadata/index.ts'
 import type { Audit, Gate } from './access.ts'
+import type { Admission } from './admission.ts'
 import type { ConsumeHooks } from './consumeHooks.ts'
 import type { LeaderTerm } from './leaderTerm.ts'
 import type { FairLimits } from './limits/index.ts'
@@ -43,7 +43,7 @@ export interface CoreContext {
   readonly memoryReports: MemoryReports
   /** Decides what clients may do; everything if no access control is configured. */
   readonly gate: Gate
-  readonly accountsLease: AccountsLease
+  readonly admission: Admission
   readonly audit: Audit
   /** `brokerIP1:port`, as clients and name servers know it. */
   readonly address: string

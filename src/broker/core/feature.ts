@@ -4,6 +4,7 @@ import type { MetadataKind } from '../features/clusterMetadata/index.ts'
 import type { DrainStep } from '../features/drain/step.ts'
 import type { SendWaiter } from '../produce/send/waiters.ts'
 import type { SendIds, SendStage } from '../produce/stages.ts'
+import type { AdmissionRule } from './admission.ts'
 import type { ConsumeFeature } from './consumeHooks.ts'
 import type { CoreContext } from './context.ts'
 import type { MetricFamilies } from './families.ts'
@@ -20,13 +21,23 @@ export interface Feature<Context = CoreContext> extends ConsumeFeature {
   handlers?(): Handlers<Context>
   /** Wraps the handler of each request, of any feature. A later feature's wrapper runs first. */
   around?(handler: Handler): Handler
+  /** Its reasons not to serve requests. Of two rules with the same action, the first one acts. */
+  readonly admission?: readonly AdmissionRule[]
+  /** Called once, before the Raft node starts. If it fails, so does the broker's start. */
+  open?(): void | Promise<void>
   /**
    * Begins work that every member does. Called once, before the server accepts clients. The Raft
    * node runs already, so `roleChanged` and `lead` may have been called.
    */
   start?(): void
+  /** Called once, when the server listens and the broker has begun to register. */
+  announce?(): void
+  /** Called when the broker begins to stop, before it transfers the leadership. */
+  stopping?(): void
   /** Ends what `start` began. Called after the last term has ended. */
   stop?(): void
+  /** Called after the server has stopped, and before the store does. */
+  close?(): void | Promise<void>
   /**
    * Begins the leader's work. All entries of earlier leaders are applied. Timers, listeners and
    * state are registered with the term, which ends them.

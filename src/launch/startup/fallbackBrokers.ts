@@ -61,6 +61,7 @@ function fallbackBrokersOf(broker: Broker, tls: TlsSettings): FallbackBrokers {
  */
 function isReady(broker: Broker): boolean {
   const { leaderId, lacksState, appliedIndex, commitIndex } = broker.store.raft.status()
-  const canServe = leaderId === null ? broker.lacksMaster() : !broker.accountsLease.isExpired
+  const canServe =
+    leaderId === null ? broker.lacksMaster() : broker.admission.current().rejectLocal === null
   return canServe && !lacksState && appliedIndex >= commitIndex
 }

@@ -58,6 +58,7 @@ function begin(s: RaftState, role: LeaderRole, p: Progress, cause: Transfer['cau
   // The target finishes its current write, and then needs another for the rest.
   const timeoutTicks = s.ticks.transfer + 2 * Math.floor(latencyMs(s, p) / s.tickMs)
   role.transfer = { target: p.id, cause, timeoutTicks, ticks: 0, sent: false }
+  s.emit({ kind: 'transferBegan' })
   tryTimeoutNow(s, role)
 }
 

@@ -328,6 +328,7 @@ export type Effect =
       readonly reason: 'notLeader' | 'busy'
       readonly leaderId: NodeId | null
     }
+  | { readonly kind: 'transferBegan' }
   | {
       readonly kind: 'transferEnded'
       readonly target: NodeId | null

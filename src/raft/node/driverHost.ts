@@ -20,6 +20,7 @@ export interface DriverHost {
   apply(entries: readonly Entry[]): void
   roleChanged(role: Role): void
   committed(index: number): void
+  transferBegan(): void
   transferEnded(end: TransferEnd): void
   membershipEnded(end: MembershipEnd): void
   /** The members changed, or this node's own role among them. */

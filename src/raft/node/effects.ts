@@ -123,6 +123,9 @@ export class Effects {
       case 'readFailed':
         this.#parts.reads.failed(effect.id, effect.reason, effect.leaderId)
         return
+      case 'transferBegan':
+        this.#parts.host.transferBegan()
+        return
       case 'transferEnded':
         this.#logger.info(effect.ok ? 'Leadership transferred' : 'Leadership transfer failed', {
           target: effect.target,

@@ -85,7 +85,14 @@ export class Node implements RaftNode {
         this.#checkWaiters()
       },
       committed: () => this.#checkWaiters(),
-      transferEnded: end => this.#transferEnded(end),
+      // `isHandingOver` has changed. A node that no longer leads reports its new role next.
+      transferBegan: () => {
+        if (this.ready) machine.roleChanged(this.status())
+      },
+      transferEnded: end => {
+        this.#transferEnded(end)
+        if (this.ready) machine.roleChanged(this.status())
+      },
       peerAddressChanged: peerId => {
         if (this.#phase === 'running' && peerId === this.leaderId) {
           machine.roleChanged(this.status())

@@ -93,6 +93,7 @@ export function showEffect(effect: Effect): string | null {
       return `transfer to ${effect.target ?? 'anyone'} ${effect.ok ? 'done' : 'failed'}: ${effect.reason}`
     case 'membershipEnded':
       return `change ${effect.requestId} ${effect.refusal === null ? 'done' : `refused (${effect.refusal})`}: ${effect.text}`
+    case 'transferBegan':
     case 'configurationChanged':
       return null
     case 'refuseHello':

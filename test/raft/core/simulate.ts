@@ -43,6 +43,7 @@ const FORCE_AFTER_TICKS = 120
 const uncounted: ReadonlySet<string> = new Set([
   'roleChanged',
   'readReady',
+  'transferBegan',
   'transferEnded',
   'membershipEnded',
   'fatal',

@@ -400,6 +400,7 @@ export class TestNode {
       case 'proposalRefused':
       case 'readReady':
       case 'readFailed':
+      case 'transferBegan':
       case 'transferEnded':
       case 'membershipEnded':
       case 'configurationChanged':

@@ -278,7 +278,8 @@ export const conditions: readonly Condition[] = [
     name: 'restoreUnconfirmed',
     severity: 'critical',
     says: 'Writes are rejected, because the group of this restored store may still have its log',
-    find: ({ sites }) => (sites.restored.awaitsMembers ? '' : null)
+    find: ({ admission, sites }) =>
+      admission.current().rules.includes(sites.restored.unconfirmed) ? '' : null
   },
   {
     code: 'LMQ4026',
@@ -387,7 +388,10 @@ export const conditions: readonly Condition[] = [
     name: 'siteLeaseExpired',
     severity: 'critical',
     says: 'Writes are rejected, because another site may have taken over',
-    find: broker => (broker.term.isActive ? broker.sites.leaseProblem : null)
+    find: ({ admission, sites, term }) =>
+      term.isActive && admission.current().rules.includes(sites.expiredLease)
+        ? sites.leaseProblem
+        : null
   },
   {
     code: 'LMQ4038',

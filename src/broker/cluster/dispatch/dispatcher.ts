@@ -13,7 +13,8 @@ import {
 import { NotLeaderError } from '../../../raft/index.ts'
 import type { Connection, FailedAt, RequestHandler } from '../../../remoting/index.ts'
 import { StoreError } from '../../../store/index.ts'
-import { clientOf, originOf, respondTo } from '../../core/caller.ts'
+import { type AdmissionRule, unavailable } from '../../core/admission.ts'
+import { originOf, respondTo } from '../../core/caller.ts'
 import type { Caller, Handler, HandlerResult } from '../../core/handler.ts'
 import { directCaller, markNotLeader, unwrapForwarded } from '../../core/members/mark.ts'
 import { isCommitOfMember } from '../../metadata/clients/index.ts'
@@ -21,29 +22,15 @@ import { LimitReachedError } from '../../metadata/topics/index.ts'
 import type { ClusterContext } from '../context.ts'
 import { type Forwarder, MemberHandshakes } from '../forward/index.ts'
 
-/** Time after which a request stops waiting for the users of a restored store, ms. */
-const USERS_WAIT_MS = 5_000
-/** Why a restored broker with access control rejects requests. */
-export const AWAITS_USERS =
-  'this restored broker serves clients once it has the users of another group: start one, or restart this broker with trustRestoredUsers=true'
-
 /** Passes requests to their handlers, on this node or at the leader. */
 export class Dispatcher {
   readonly #broker: ClusterContext
-  readonly #acceptsNewWrites: () => boolean
   readonly #handlers = new Map<number, Handler>()
   #forwarder: Forwarder | null = null
   readonly #handshakes: MemberHandshakes
-  /** Why this node serves no clients, or null if it does. */
-  rejectionReason: string | null = null
-  /** Forwards requests to the RocketMQ master while this group copies it; else null. */
-  forwardToMaster: ((handler: Handler, request: RemotingCommand, caller: Caller) => null) | null =
-    null
 
-  /** See `Member.acceptsNewWrites`. */
-  constructor(broker: ClusterContext, acceptsNewWrites: () => boolean) {
+  constructor(broker: ClusterContext) {
     this.#broker = broker
-    this.#acceptsNewWrites = acceptsNewWrites
     this.#handshakes = new MemberHandshakes(broker)
   }
 
@@ -85,7 +72,8 @@ export class Dispatcher {
       failedAt = at
     }
     const attempt = async (request: RemotingCommand): Promise<RemotingCommand | null> => {
-      if (this.forwardToMaster !== null) return this.forwardToMaster(handler, request, caller)
+      if (this.#broker.admission.state.forwardAll !== null)
+        return this.#dispatch(handler, request, caller)
       let onResponse!: (reply: RemotingCommand | null) => void
       const forwarded = new Promise<RemotingCommand | null>(resolve => {
         onResponse = resolve
@@ -115,8 +103,8 @@ export class Dispatcher {
       this.#broker.server.identify(connection, connection.account ?? '')
       return response(ResponseCode.SUCCESS)
     }
-    if (this.rejectionReason !== null)
-      return response(ResponseCode.SERVICE_NOT_AVAILABLE, this.rejectionReason)
+    const { rejectAll } = this.#broker.admission.state
+    if (rejectAll !== null) return unavailable(rejectAll)
     connection.actFor(client.host, client.port)
     return response(ResponseCode.SUCCESS)
   }
@@ -145,29 +133,9 @@ export class Dispatcher {
     }
   }
 
-  /** Whether requests wait, because they would be checked against the users of a backup. */
-  get awaitsUsers(): boolean {
-    const { sites, gate } = this.#broker
-    return gate.isOn && sites.restored.isOutdated && this.forwardToMaster === null
-  }
-
-  /** Resolves when `awaitsUsers` has ended, or after USERS_WAIT_MS. */
-  #waitForUsers(): Promise<void> {
-    const { sites, platform } = this.#broker
-    return new Promise(resolve => {
-      const resume = (): void => {
-        timer.cancel()
-        sites.restored.onUpdated.delete(resume)
-        resolve()
-      }
-      const timer = platform.clock.after(USERS_WAIT_MS, resume)
-      sites.restored.onUpdated.add(resume)
-    })
-  }
-
   /** Checks permissions. A proxy may require the check even if access control is off. */
   #checked(handler: Handler, handle: RequestHandler): RequestHandler {
-    const { gate, sites } = this.#broker
+    const { gate, admission } = this.#broker
     const check: RequestHandler = (request, connection) =>
       gate.throttled(
         request,
@@ -177,23 +145,26 @@ export class Dispatcher {
           (gate.isOn ? this.#broker.quotas.connectionRejection(request, connection) : null) ??
           handle(request, connection)
       )
-    if (!sites.restored.isOutdated || handler.servedAfterRemoval === true) return check
+    if (handler.servedAfterRemoval === true) return check
+    const holding = (): AdmissionRule<'holdAll'> | null =>
+      admission.state.holdAll?.exempts(handler) === false ? admission.state.holdAll : null
     return (request, connection) => {
-      if (!this.awaitsUsers || this.#confirmsRestore(handler)) return check(request, connection)
-      return this.#waitForUsers().then(() =>
-        this.awaitsUsers && !this.#confirmsRestore(handler)
-          ? response(ResponseCode.SERVICE_NOT_AVAILABLE, AWAITS_USERS)
-          : check(request, connection)
-      )
+      const held = admission.state.holdAll === null ? undefined : holding()?.wait()
+      if (held === undefined) return check(request, connection)
+      return held.then(() => {
+        const rule = holding()
+        return rule === null ? check(request, connection) : unavailable(rule)
+      })
     }
   }
 
   /** Returns the gate's rejection, or a temporary one if this member may lack a new password. */
   #denial(handler: Handler, request: RemotingCommand, from: Connection): RemotingCommand | null {
-    const { gate, accountsLease } = this.#broker
+    const { gate, admission } = this.#broker
     const denial = gate.rejection(request, from)
-    const isUncertain = denial !== null && accountsLease.isExpired && !handler.aboutThisMember
-    return isUncertain ? accountsLease.rejection() : denial
+    if (denial === null || handler.aboutThisMember) return denial
+    const { rejectLocal } = admission.current()
+    return rejectLocal === null ? denial : unavailable(rejectLocal)
   }
 
   /**
@@ -244,31 +215,35 @@ export class Dispatcher {
     request: RemotingCommand,
     caller: Caller
   ): RemotingCommand | null | Promise<RemotingCommand | null> {
-    if (this.forwardToMaster !== null && handler.aboutThisMember !== true)
-      return this.forwardToMaster(handler, request, caller)
-    if (this.rejectionReason !== null && handler.servedAfterRemoval !== true)
-      return response(ResponseCode.SERVICE_NOT_AVAILABLE, this.rejectionReason)
+    const { admission } = this.#broker
+    const { forwardAll, rejectAll, rejectLocal } = admission.current()
+    if (forwardAll !== null && handler.aboutThisMember !== true) {
+      forwardAll.forward(handler, request, caller)
+      return null
+    }
+    if (rejectAll !== null && handler.servedAfterRemoval !== true) return unavailable(rejectAll)
     if (handler.aboutThisMember === true && caller.connection.isRelayed)
       return response(ResponseCode.SERVICE_NOT_AVAILABLE, 'this broker is restarting')
-    const lacksLease =
-      this.#broker.accountsLease.isExpired && needsLease(handler, request, caller, this.#broker)
+    const isRejected = rejectLocal !== null && !rejectLocal.exempts(handler, request, caller)
     const needsLeader =
       handler.receiver === 'leader' ||
       (handler.needsKnownConsumers === true && !caller.forwarded && !this.#broker.knowsConsumers())
-    if (needsLeader && !this.#acceptsNewWrites() && !this.#confirmsRestore(handler)) {
-      const isLocal = handler.servedWithoutMaster === true && this.#broker.lacksMaster()
-      if (!isLocal || lacksLease) return this.#forwardToLeader(handler, request, caller)
-    }
-    if (lacksLease) {
-      const { accountsLease } = this.#broker
-      if (accountsLease.starting !== null)
-        return accountsLease.starting.then(
+    if (
+      needsLeader &&
+      !admission.takesNewWrites &&
+      (isRejected || !admission.handlesAnyway(handler))
+    )
+      return this.#forwardToLeader(handler, request, caller)
+    if (isRejected) {
+      const held = rejectLocal.wait()
+      if (held !== null)
+        return held.then(
           () =>
             this.#denial(handler, request, caller.connection) ??
             this.#dispatch(handler, request, caller)
         )
       // The pull path also suggests another member.
-      if (handler.effect !== 'pulls') return accountsLease.rejection()
+      if (handler.effect !== 'pulls') return unavailable(rejectLocal)
     }
     const reply = this.#call(handler, request, caller)
     return reply instanceof Promise
@@ -359,37 +334,6 @@ export class Dispatcher {
       fail(error)
     }
   }
-
-  /**
-   * Returns whether this is a request to join a restored store, which accepts no writes until then.
-   * A new member would serve the users of the backup, so their update must be within reach.
-   */
-  #confirmsRestore({ code }: Handler): boolean {
-    const broker = this.#broker
-    return (
-      code === RequestCode.RAFT_CHANGE_MEMBER &&
-      broker.sites.restored.awaitsMembers &&
-      (!this.awaitsUsers || broker.sites.restored.awaitedGroups === '') &&
-      broker.term.isActive
-    )
-  }
-}
-
-/**
- * Returns whether a member with outdated accounts must not handle a request. Operators can diagnose
- * and recover its group, and clients stay registered, so that they resume without a rebalance.
- */
-function needsLease(
-  handler: Handler,
-  request: RemotingCommand,
-  caller: Caller,
-  { gate }: ClusterContext
-): boolean {
-  if (handler.needsCurrentAccounts || handler.countsAsRead) return true
-  if (handler.aboutThisMember || handler.aboutClients || caller.forwarded) return false
-  if (handler.effect !== 'reads') return true
-  const needsPolicy = handler.permission.actions.length > 0
-  return needsPolicy && !gate.allows(clientOf(request, caller), gate.operating[0]!)
 }
 
 /** Tools reset offsets by committing them, so only those of a group's consumers are exempt. */

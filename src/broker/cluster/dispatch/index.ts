@@ -1,1 +1,1 @@
-export { AWAITS_USERS, Dispatcher } from './dispatcher.ts'
+export { Dispatcher } from './dispatcher.ts'

@@ -27,11 +27,12 @@ import type { FairLimit } from '../../core/limits/index.ts'
 import { isNotLeaderResponse, wrapForwarded } from '../../core/members/mark.ts'
 import { isWritableElsewhere } from '../../features/clusterMetadata/storedPlacements.ts'
 import { offsetWithoutLeader } from '../../metadata/offsets/index.ts'
+import type { MemberAdmission } from '../admission.ts'
 
 type Needs = Pick<
   CoreContext,
   'platform' | 'logger' | 'config' | 'store' | 'members' | 'limits' | 'server' | 'consumeHooks'
->
+> & { readonly admission: MemberAdmission }
 
 /** Interval for retrying held requests, in ms. A role change retries immediately. */
 const RETRY_PERIOD_MS = 50
@@ -109,9 +110,6 @@ const REQUEST_OVERHEAD_BYTES = 512
 export class Forwarder {
   readonly #broker: Needs
   readonly #stalls: Stalls
-  readonly #acceptsWrites: () => boolean
-  readonly #isPaused: () => boolean
-  readonly #siteProblem: () => string | null
   readonly #runLocally: RunLocally
   #held: ForwardedRequest[] = []
   /** Number of each client's requests in `#held`. */
@@ -128,24 +126,12 @@ export class Forwarder {
   #isPumpScheduled: boolean = false
   #stopped: boolean = false
   #pollMsMax = Number.POSITIVE_INFINITY
-  /** Monotonic time at which a request last waited for the switch of a rollback, ms. */
+  /** Monotonic time at which a request last waited in a paused group, ms. */
   #pausedMs = Number.NEGATIVE_INFINITY
   /** Monotonic time since which this member has known no leader, ms; null while it knows one. */
   #leaderlessSinceMs: number | null = null
 
-  constructor(
-    broker: Needs,
-    o: {
-      stalls: Stalls
-      /** Returns whether held requests may run here. */
-      acceptsWrites: () => boolean
-      /** Returns whether a rollback keeps the leader from handling requests. */
-      isPaused: () => boolean
-      /** See `Member.siteProblem`. */
-      siteProblem: () => string | null
-      runLocally: RunLocally
-    }
-  ) {
+  constructor(broker: Needs, o: { stalls: Stalls; runLocally: RunLocally }) {
     this.#broker = broker
     const { memory } = broker.platform
     // They use the memory of pending appends, which only a leader has.
@@ -154,9 +140,6 @@ export class Forwarder {
     memory.shares.input.track(() => this.#bytes.total)
     this.#stalls = o.stalls
     this.#broker.members.onOpen = () => this.roleChanged()
-    this.#acceptsWrites = o.acceptsWrites
-    this.#isPaused = o.isPaused
-    this.#siteProblem = o.siteProblem
     this.#runLocally = o.runLocally
     this.#requestLimit = broker.limits.add({
       name: 'forwardHoldMaxRequests',
@@ -234,12 +217,15 @@ export class Forwarder {
   #send(item: ForwardedRequest): boolean {
     if (this.#stopped) return false
     const heldMs = this.#broker.platform.clock.monotonicMs() - item.arrivedMs + item.caller.heldMs
-    if (this.#acceptsWrites()) {
+    const { admission } = this.#broker
+    const run =
+      admission.state.forwardAll?.release ?? (admission.takesHeldWrites() ? this.#runLocally : null)
+    if (run !== null) {
       item.releaseInput?.()
-      this.#runLocally(item.handler, item.request, { ...item.caller, heldMs })
+      run(item.handler, item.request, { ...item.caller, heldMs })
       return true
     }
-    if (this.#isPaused()) return false
+    if (admission.state.isPaused) return false
     const { leaderId, leaderBrokerAddress: address } = this.#broker.store.raft
     if (leaderId === this.#broker.config.settings.selfId || address === null) return false
     const link = this.#broker.members.find(address)
@@ -312,12 +298,12 @@ export class Forwarder {
   }
 
   /**
-   * Returns whether a request has waited too long for a leader. Time in which a leader runs the
-   * switch of a rollback does not count: that takes as long as RocketMQ needs.
+   * Returns whether a request has waited too long for a leader. Time in which a leader keeps its
+   * group paused does not count.
    */
   #hasExpired({ arrivedMs }: ForwardedRequest, nowMs: number): boolean {
-    const { store, config } = this.#broker
-    if (!this.#isPaused() || store.raft.leaderId === null)
+    const { store, config, admission } = this.#broker
+    if (!admission.state.isPaused || store.raft.leaderId === null)
       return nowMs - Math.max(arrivedMs, this.#pausedMs) >= config.values.forwardHoldMillis
     this.#pausedMs = nowMs
     return false
@@ -360,6 +346,7 @@ export class Forwarder {
 
   #keep(item: ForwardedRequest): void {
     this.#held.push(item)
+    this.#broker.admission.setHeld(true)
     this.#requests.add(item.owner)
     this.#bytes.add(item.owner, item.bytes)
   }
@@ -367,6 +354,7 @@ export class Forwarder {
   #takeHeld(): readonly ForwardedRequest[] {
     const held = this.#held
     this.#held = []
+    this.#broker.admission.setHeld(false)
     for (const { owner, bytes } of held) {
       this.#requests.remove(owner)
       this.#bytes.remove(owner, bytes)
@@ -418,14 +406,16 @@ export class Forwarder {
     this.#reject(item, `the leader may have handled the request: ${error.message}`)
   }
 
-  #reject(item: ForwardedRequest, reason = this.#siteProblem() ?? this.#leaderProblem()): void {
+  #reject(item: ForwardedRequest, reason = this.#problem()): void {
     const reply =
       offsetWithoutLeader(item.request, this.#broker) ??
       response(ResponseCode.SERVICE_NOT_AVAILABLE, `service not available now: ${reason}`)
     this.#respond(item, reply)
   }
 
-  #leaderProblem(): string {
+  #problem(): string {
+    const { writeProblem } = this.#broker.admission
+    if (writeProblem !== null) return writeProblem
     const { leaderId } = this.#broker.store.raft
     return leaderId === null
       ? `this broker has known no leader for ${Math.round(this.#trackLeader())} ms. Try again, and start a majority of its group`

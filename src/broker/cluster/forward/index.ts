@@ -1,2 +1,2 @@
-export { Forwarder } from './forwarder.ts'
+export { Forwarder, type RunLocally } from './forwarder.ts'
 export { MemberHandshakes, relayKeysOf } from './memberHandshakes.ts'

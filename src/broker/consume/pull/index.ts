@@ -1,5 +1,4 @@
 import type { Feature } from '../../core/feature.ts'
-import { isRollingBack } from '../../features/migration/migrationState.ts'
 import type { ConsumeContext } from '../context.ts'
 import { PullPath } from './pullPath.ts'
 
@@ -19,8 +18,6 @@ export function pulling(
       store.onApplied({ kinds: ['topics', 'values', 'offsetsBack'] }, ({ tables, offsetsBack }) => {
         // Pulls that wait beyond the deleted queue's end would miss the start of a recreated topic.
         for (const topic of tables.deletedTopics) holds.wake(topic)
-        // Further messages arrive at RocketMQ.
-        if (tables.values && isRollingBack(store)) holds.wakeAll()
         // Their queues may continue on another broker.
         for (const topic of tables.staticTopics) holds.wake(topic)
         for (const { group, topic, queueId } of offsetsBack)

@@ -23,6 +23,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
 import { type PullResult, PullStatus, REPAIR_TIMEOUT_MS } from '../../../store/index.ts'
+import { unavailable } from '../../core/admission.ts'
 import type { QueuePart, ReadQueue } from '../../core/consumeHooks.ts'
 import type { Handle, Handlers } from '../../core/handler.ts'
 import { flowOf, quotaResponse } from '../../core/metering.ts'
@@ -54,7 +55,7 @@ type Needs = Pick<
   | 'consumeHooks'
   | 'stats'
   | 'gate'
-  | 'accountsLease'
+  | 'admission'
   | 'limits'
   | 'quotas'
   | 'audit'
@@ -154,8 +155,8 @@ export class PullPath {
     from: Connection
   ): string | null {
     const signed = this.#signed
-    const { gate, quotas, accountsLease } = this.#broker
-    if (accountsLease.isExpired) return null
+    const { gate, quotas, admission } = this.#broker
+    if (admission.state.rejectLocal !== null) return null
     const isAdmitted =
       signed.scan(frame) && gate.admits(signed, code, frame.body, from, topic, consumerGroup)
     return isAdmitted ? quotas.payerOf(signed, code, from) : null
@@ -218,7 +219,7 @@ export class PullPath {
   }
 
   #run(pull: Pull, first: boolean): void {
-    const { quotas, accountsLease } = this.#broker
+    const { quotas, admission } = this.#broker
     const isOrdinary = this.#broker.store.queues.isOrdinary(pull.offset)
     const spansGapsUntil = isOrdinary ? pull.offset : this.#offsets.toStore(pull)
     if (pull.part?.hasMoved() === true) {
@@ -227,14 +228,15 @@ export class PullPath {
     }
     // Before the checks, whose tables may be outdated, and the read, whose disk may hang.
     const mayWait = (pull.sysFlag & PullSysFlag.suspend) !== 0
-    const isBehind = accountsLease.isExpired ? this.lag.lags : this.lag.isBehindLeader && first
+    const { rejectLocal } = admission.current()
+    const isBehind = rejectLocal !== null ? this.lag.lags : this.lag.isBehindLeader && first
     const isForLeader = isBehind || this.#broker.resets.awaitsLeader(pull)
     if (isForLeader && mayWait && !this.lag.hasReturned(pull)) {
       this.#redirect(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, MEMBER_LAGS, pull.offset)
       return
     }
-    if (accountsLease.isExpired) {
-      pull.connection.respond(pull, accountsLease.rejection())
+    if (rejectLocal !== null) {
+      pull.connection.respond(pull, unavailable(rejectLocal))
       return
     }
     const usage = quotas.of(pull.account)

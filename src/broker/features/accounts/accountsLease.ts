@@ -1,16 +1,13 @@
-import type { Logger, Platform, Timer } from '../../../platform/index.ts'
-import { type RemotingCommand, ResponseCode, response } from '../../../protocol/index.ts'
-import type { Store } from '../../../store/index.ts'
-import type { LiveConfig } from '../../config/index.ts'
-import type { Gate } from '../../core/access.ts'
+import type { Timer } from '../../../platform/index.ts'
+import type { Declaration, RemotingCommand } from '../../../protocol/index.ts'
+import type { AdmissionRule } from '../../core/admission.ts'
+import { type Caller, clientOf } from '../../core/caller.ts'
+import type { SecurityContext } from './context.ts'
 
-interface Needs {
-  readonly platform: Platform
-  readonly logger: Logger
-  readonly config: LiveConfig
-  readonly store: Store
-  readonly gate: Gate
-}
+type Needs = Pick<
+  SecurityContext,
+  'platform' | 'logger' | 'config' | 'store' | 'gate' | 'admission'
+>
 
 /** Intervals of the checks, while the lease is valid and while clients wait for it, ms. */
 const CHECK_MS = 500
@@ -24,9 +21,22 @@ const FIRST_WAIT_MS = 5_000
  * have missed a revocation while it was down. Other groups play no part.
  */
 export class AccountsLease {
-  isExpired: boolean = false
+  readonly admission: readonly AdmissionRule[] = [
+    {
+      action: 'rejectLocal',
+      reason:
+        'this broker is out of contact with its leader, and its accounts may be outdated (accountsLeaseMillis); try again',
+      applies: () => this.#isExpired || this.#broker.platform.clock.monotonicMs() >= this.#endMs,
+      expiresMs: () => this.#endMs,
+      exempts: (...request) => !needsLease(...request, this.#broker),
+      wait: () => this.#starting
+    }
+  ]
+  #isExpired: boolean = false
+  /** Monotonic time at which a follower's lease expires even if its next check is late, ms. */
+  #endMs = Number.POSITIVE_INFINITY
   /** Resolves with the first lease, or after FIRST_WAIT_MS; null from then on. */
-  starting: Promise<void> | null = null
+  #starting: Promise<void> | null = null
   readonly #broker: Needs
   /** Monotonic time up to which this member has all changes, ms. */
   #renewedMs = Number.NEGATIVE_INFINITY
@@ -42,18 +52,10 @@ export class AccountsLease {
     this.#broker = broker
   }
 
-  /** Returns the temporary rejection of a request that needs the lease. */
-  rejection(): RemotingCommand {
-    return response(
-      ResponseCode.SERVICE_NOT_AVAILABLE,
-      'this broker is out of contact with its leader, and its accounts may be outdated (accountsLeaseMillis); try again'
-    )
-  }
-
   start(): void {
     this.#leaseMs = this.#broker.config.values.accountsLeaseMillis
     this.#startedMs = this.#broker.platform.clock.monotonicMs()
-    this.starting = new Promise(resolve => {
+    this.#starting = new Promise(resolve => {
       this.#resume = resolve
     })
     this.#check()
@@ -66,25 +68,30 @@ export class AccountsLease {
   stop(): void {
     this.#timer?.cancel()
     this.#timer = null
-    this.starting = null
+    this.#starting = null
     this.#resume()
   }
 
   #check(): void {
-    const { platform, gate, logger } = this.#broker
+    const { platform, gate, logger, store, admission } = this.#broker
     const nowMs = platform.clock.monotonicMs()
     this.#renew(nowMs)
-    const wasRejecting = this.isExpired && this.starting === null
-    this.isExpired = gate.isOn && this.#leaseMs > 0 && nowMs - this.#renewedMs > this.#leaseMs
-    if (!this.isExpired || nowMs - this.#startedMs >= FIRST_WAIT_MS) {
-      this.starting = null
+    const wasRejecting = this.#isExpired && this.#starting === null
+    const isLimited = gate.isOn && this.#leaseMs > 0
+    this.#isExpired = isLimited && nowMs - this.#renewedMs > this.#leaseMs
+    // A lease that is shorter than the interval of its renewals must not lapse between them.
+    const endMs = this.#renewedMs + Math.max(this.#leaseMs, 2 * CHECK_MS)
+    this.#endMs = isLimited && !store.raft.ready ? endMs : Number.POSITIVE_INFINITY
+    if (isLimited) admission.update()
+    if (!this.#isExpired || nowMs - this.#startedMs >= FIRST_WAIT_MS) {
+      this.#starting = null
       this.#resume()
     }
-    if (wasRejecting && !this.isExpired) logger.info('The accounts are up to date again')
-    if (!wasRejecting && this.isExpired && this.starting === null)
+    if (wasRejecting && !this.#isExpired) logger.info('The accounts are up to date again')
+    if (!wasRejecting && this.#isExpired && this.#starting === null)
       logger.warn('LMQ3587: The accounts may be outdated, so this member serves no messages')
     this.#timer?.cancel()
-    const delayMs = this.isExpired ? EXPIRED_CHECK_MS : CHECK_MS
+    const delayMs = this.#isExpired ? EXPIRED_CHECK_MS : CHECK_MS
     this.#timer = platform.clock.after(delayMs, () => this.#check())
   }
 
@@ -103,4 +110,21 @@ export class AccountsLease {
     if (index > raft.appliedIndex) this.#awaited ??= { index, atMs: nowMs }
     else if (index > 0 || raft.ready) this.#renewedMs = nowMs
   }
+}
+
+/**
+ * Returns whether a member with outdated accounts must not handle a request. Operators can diagnose
+ * and recover its group, and clients stay registered, so that they resume without a rebalance.
+ */
+function needsLease(
+  handler: Declaration,
+  request: RemotingCommand,
+  caller: Caller,
+  { gate }: Needs
+): boolean {
+  if (handler.needsCurrentAccounts || handler.countsAsRead) return true
+  if (handler.aboutThisMember || handler.aboutClients || caller.forwarded) return false
+  if (handler.effect !== 'reads') return true
+  const needsPolicy = handler.permission.actions.length > 0
+  return needsPolicy && !gate.allows(clientOf(request, caller), gate.operating[0]!)
 }

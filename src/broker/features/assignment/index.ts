@@ -93,7 +93,7 @@ function offersLeases(
   if (broker.store.tables.compacted.has(topic.topicName)) return false
   return (
     broker.config.values.timerWheelEnable &&
-    !broker.offsets.lacksMaster &&
+    broker.offsets.local === null &&
     !hasForeignPullers(broker, group)
   )
 }

@@ -143,8 +143,8 @@ export class NextMessages {
     const bornTimestamp = Math.round(this.#broker.store.storeClock.wallMs())
     const head = { flag, sysFlag: 0, bornTimestamp, reconsumeTimes: 0 }
     const input = validator.copiedInput(topic, head, caller.hostBytes, body)
-    if (!validator.isFenced || input.topic !== topic.topicName) return input
-    const { topics } = this.#broker
+    const { topics, admission } = this.#broker
+    if (admission.state.rejectSends === null || input.topic !== topic.topicName) return input
     const mayBeEndless = topics.holds.closesCycle(topics.find(this.#request.header.topic), topic)
     return mayBeEndless && !keepsOrder(topic) ? deferredForDrain(input) : input
   }

@@ -25,6 +25,7 @@ import {
   UniqueKeyGenerator
 } from '../../../protocol/index.ts'
 import { CLUSTER, type MessageInput, QuotaUsage } from '../../../store/index.ts'
+import { unavailable } from '../../core/admission.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Feature } from '../../core/feature.ts'
 import { type Caller, catching, type Handlers } from '../../core/handler.ts'
@@ -34,7 +35,6 @@ import type { AccountUsage } from '../../core/metering.ts'
 import { AHEAD_MS_MAX } from '../../core/metering.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import {
-  FENCED,
   forbidden,
   ILLEGAL,
   noTopic,
@@ -62,6 +62,7 @@ import { Ticker } from './ticker.ts'
 type Needs = Pick<
   ScheduleContext,
   | 'platform'
+  | 'admission'
   | 'logger'
   | 'config'
   | 'store'
@@ -165,7 +166,8 @@ export class RecurringJobs implements Feature<ScheduleContext> {
         } catch (error) {
           return response(ResponseCode.MESSAGE_ILLEGAL, `invalid recurring job: ${reasonOf(error)}`)
         }
-        if (this.#validator.isFenced) return response(FENCED.code, FENCED.remark)
+        const { rejectSends } = this.#broker.admission.state
+        if (rejectSends !== null) return unavailable(rejectSends)
         if (topics.find(job.topic) === undefined)
           return response(ResponseCode.TOPIC_NOT_EXIST, noTopic(job.topic).remark)
         const epoch = store.tables.topicEpochs.startOf(job.topic)
@@ -209,7 +211,9 @@ export class RecurringJobs implements Feature<ScheduleContext> {
     requestedProperties.delete(MessageProperty.UNIQ_KEY)
     const properties = propertiesText(requestedProperties)
     const priority = requestedProperties.get(MessageProperty.PRIORITY)
-    if (this.#validator.isFenced) return FENCED
+    const { rejectSends } = this.#broker.admission.state
+    if (rejectSends !== null)
+      return { code: ResponseCode.SERVICE_NOT_AVAILABLE, remark: rejectSends.reason }
     const rejection =
       keyRejection('name', key) ??
       topicRejection(

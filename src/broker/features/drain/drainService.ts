@@ -5,6 +5,7 @@ import {
   type DrainStatus,
   groupRecordText,
   isFenced,
+  isGroupTopic,
   needsKeeping,
   RequestCode,
   type RequestOf,
@@ -17,10 +18,11 @@ import { CLUSTER, NUMBER_VALUES, ValueMap } from '../../../store/index.ts'
 import type { AdminContext } from '../../admin/context.ts'
 import { advanceGroup } from '../../cluster/registration/clusterGroups.ts'
 import { ownRecord } from '../../cluster/registration/storedGroups.ts'
+import type { AdmissionRule } from '../../core/admission.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { Handler, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { FENCED, type SendValidator } from '../../produce/validation/index.ts'
+import { FENCED } from '../../produce/validation/index.ts'
 import { headOf } from '../accounts/audit/auditLog.ts'
 import { clusterStep, metadataStep } from './clusterStep.ts'
 import { BROADCAST, COPIED, FILTERED, QueuedStep } from './queuedStep.ts'
@@ -50,8 +52,19 @@ interface Count {
  * The first two changes need the `writable` steps to have no debts, the last one all steps.
  */
 export class DrainService implements Feature<AdminContext> {
+  readonly admission: readonly AdmissionRule[] = [
+    {
+      action: 'rejectSends',
+      reason: FENCED.remark,
+      applies: () => this.#isFenced,
+      rejection: topic => (this.#isEmpty || !isGroupTopic(topic) ? FENCED : null)
+    }
+  ]
+  /** Whether new messages are rejected. The leader copies it from the log. */
+  #isFenced: boolean = false
+  /** Whether the drain is finished. Retries are rejected too: the group may stop at any time. */
+  #isEmpty: boolean = false
   readonly #broker: AdminContext
-  readonly #validator: SendValidator
   readonly #cluster: DrainStep
   readonly #readers: DrainStep
   readonly #queued: QueuedStep
@@ -66,9 +79,8 @@ export class DrainService implements Feature<AdminContext> {
   /** End of the log at the last recount. */
   #countedPosition = -1
 
-  constructor(broker: AdminContext, validator: SendValidator, steps: () => readonly DrainStep[]) {
+  constructor(broker: AdminContext, steps: () => readonly DrainStep[]) {
     this.#broker = broker
-    this.#validator = validator
     this.#ofFeatures = steps
     this.#cluster = clusterStep(broker)
     this.#readers = readersStep(broker)
@@ -128,7 +140,7 @@ export class DrainService implements Feature<AdminContext> {
     return {
       ...handler,
       handle: (request, caller, broker) =>
-        this.#validator.isFenced
+        this.#isFenced
           ? handleFenced(request, caller, broker)
           : handler.handle(request, caller, broker)
     }
@@ -147,13 +159,16 @@ export class DrainService implements Feature<AdminContext> {
   /** Follows the record. Only a term that has seen the fence pays for a listener. */
   #applyFence(term: LeaderTerm): void {
     const { state } = ownRecord(this.#broker)
-    this.#validator.isFenced = isFenced(state)
-    this.#validator.isEmpty = state === 'empty' || this.#isUnpublished
-    if (!this.#validator.isFenced || this.#watched === term || !term.isActive) return
+    if (this.#isFenced !== isFenced(state)) {
+      this.#isFenced = !this.#isFenced
+      this.#broker.admission.update()
+    }
+    this.#isEmpty = state === 'empty' || this.#isUnpublished
+    if (!this.#isFenced || this.#watched === term || !term.isActive) return
     this.#watched = term
     term.onApplied({ kinds: ['arrivals', 'values'] }, ({ arrivals, tables }) => {
       if (tables.values) this.#applyFence(term)
-      if (arrivals.length === 0 || !this.#validator.isFenced) return
+      if (arrivals.length === 0 || !this.#isFenced) return
       this.#arrivals += 1
       if (this.#recounts.pending < 2) this.#recount(term).catch(() => {})
     })

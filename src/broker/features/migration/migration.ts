@@ -23,4 +23,6 @@ export interface Migration extends CopiedMaster {
 /** Holds a request until this group accepts writes. */
 export type Submit = (handler: Handler, request: RemotingCommand, caller: Caller) => void
 
-export type OpenMigration = (broker: ClusterContext, submit: Submit) => Migration
+export type MigrationHost = ClusterContext
+
+export type OpenMigration = (broker: MigrationHost, submit: Submit) => Migration

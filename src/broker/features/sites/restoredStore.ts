@@ -5,12 +5,15 @@ import {
   requestOf
 } from '../../../protocol/index.ts'
 import type { ClusterContext } from '../../cluster/context.ts'
+import type { AdmissionRule } from '../../core/admission.ts'
 import type { SiteFile } from './siteFile.ts'
 
-type Needs = Pick<ClusterContext, 'platform' | 'logger' | 'store'>
+type Needs = Pick<ClusterContext, 'platform' | 'logger' | 'store' | 'gate' | 'term' | 'admission'>
 
 /** How long to wait for other members if their number is unknown, in ms. */
 const WAIT_MS = 30_000
+/** Time after which a request stops waiting for the users of another group, in ms. */
+const USERS_WAIT_MS = 5_000
 /** How long a store that accepts writes on its own still yields to its group, in ms. */
 const PROVISIONAL_MS = 3_600_000
 
@@ -24,8 +27,24 @@ const PROVISIONAL_MS = 3_600_000
  *                                                     └─ its group has a leader ──▶ quarantined
  */
 export class RestoredStore {
+  readonly unconfirmed: AdmissionRule = {
+    action: 'holdWrites',
+    reason: 'this restored store accepts no writes until its other members have joined: start them',
+    applies: () => this.awaitsMembers,
+    handles: ({ code }) => this.#isConfirmedBy(code),
+    fencesLog: true
+  }
+  /** Requests would be checked against the users of the backup. */
+  readonly outdatedUsers: AdmissionRule = {
+    action: 'holdAll',
+    reason:
+      'this restored broker serves clients once it has the users of another group: start one, or restart this broker with trustRestoredUsers=true',
+    applies: () => this.#broker.gate.isOn && this.isOutdated,
+    exempts: ({ code }) => this.#isConfirmedBy(code),
+    wait: () => this.#waitForUsers()
+  }
   /** Called when `isOutdated` becomes false. */
-  readonly onUpdated = new Set<() => void>()
+  readonly #onUpdated = new Set<() => void>()
   /** The groups that an outdated store cannot reach, with reasons; null before its first try. */
   awaitedGroups: string | null = null
   readonly #broker: Needs
@@ -55,7 +74,34 @@ export class RestoredStore {
   /** Ends `isOutdated`. Rejects if that cannot be saved. */
   async markUpdated(): Promise<void> {
     await this.#file.change({ isOutdated: false })
-    for (const listener of this.onUpdated) listener()
+    for (const listener of this.#onUpdated) listener()
+  }
+
+  /** Resolves when `isOutdated` has ended, or after USERS_WAIT_MS. */
+  #waitForUsers(): Promise<void> {
+    return new Promise(resolve => {
+      const resume = (): void => {
+        timer.cancel()
+        this.#onUpdated.delete(resume)
+        resolve()
+      }
+      const timer = this.#broker.platform.clock.after(USERS_WAIT_MS, resume)
+      this.#onUpdated.add(resume)
+    })
+  }
+
+  /**
+   * Returns whether this is a request to join the store, which accepts no writes until then. A new
+   * member would serve the users of the backup, so their update must be within reach.
+   */
+  #isConfirmedBy(code: number): boolean {
+    const { admission, term } = this.#broker
+    return (
+      code === RequestCode.RAFT_CHANGE_MEMBER &&
+      this.awaitsMembers &&
+      (admission.state.holdAll !== this.outdatedUsers || this.awaitedGroups === '') &&
+      term.isActive
+    )
   }
 
   /** Whether the store would still yield to its group. */

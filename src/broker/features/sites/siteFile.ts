@@ -30,6 +30,8 @@ interface OpenOptions extends Pick<StoreOptions, 'openState'> {
  * are recorded here and executed by the next start, which repeats them after a crash.
  */
 export class SiteFile {
+  /** Called after `content` has changed. */
+  onChange: () => void = () => {}
   readonly #platform: Platform
   readonly #path: string
   readonly #writing = new Mutex()
@@ -76,6 +78,7 @@ export class SiteFile {
       const content = { ...this.#content, ...change }
       await this.#platform.disk.writeFileAtomic(this.#path, SiteFileBody.encode(content))
       this.#content = content
+      this.onChange()
     })
   }
 

@@ -17,6 +17,7 @@ import {
 } from '../../../protocol/index.ts'
 import { forkedMessages } from '../../../store/index.ts'
 import type { ClusterContext } from '../../cluster/context.ts'
+import type { AdmissionRule } from '../../core/admission.ts'
 import type { Handlers } from '../../core/handler.ts'
 import { knownKeysOf, memberKeyOf } from '../../core/members/keys.ts'
 import { RestoredStore } from './restoredStore.ts'
@@ -24,7 +25,17 @@ import type { SiteFile } from './siteFile.ts'
 
 type Needs = Pick<
   ClusterContext,
-  'platform' | 'logger' | 'config' | 'store' | 'secrets' | 'client' | 'address'
+  | 'platform'
+  | 'logger'
+  | 'config'
+  | 'store'
+  | 'secrets'
+  | 'client'
+  | 'address'
+  | 'gate'
+  | 'term'
+  | 'admission'
+  | 'registration'
 >
 
 const POLL_INTERVAL_MS = 1_000
@@ -49,6 +60,13 @@ const LIST_ENTRIES_MAX = 16
  */
 export class Sites {
   readonly restored: RestoredStore
+  readonly admission: readonly AdmissionRule[]
+  readonly expiredLease: AdmissionRule = {
+    action: 'holdWrites',
+    reason: 'another site may have taken over',
+    detail: () => `: ${this.leaseProblem} (siteWitness)`,
+    applies: () => this.leaseProblem !== null
+  }
   readonly #broker: Needs
   readonly #file: SiteFile
   readonly #restart: (reason: string) => void
@@ -63,33 +81,35 @@ export class Sites {
   #isSuperseded: boolean = false
   readonly #ignoredTakeover = new LogOnce()
 
-  /** `restart` stops the broker and starts it again. `otherLogs`: see `Registration`. */
-  constructor(
-    broker: Needs,
-    file: SiteFile,
-    restart: (reason: string) => void,
-    otherLogs: () => readonly string[]
-  ) {
+  /** `restart` stops the broker and starts it again. */
+  constructor(broker: Needs, file: SiteFile, restart: (reason: string) => void) {
+    const otherLogs = (): string[] => broker.registration.otherLogs
     this.restored = new RestoredStore(broker, file, otherLogs, (...call) => this.#invoke(...call))
     this.#broker = broker
     this.#poll = new PeriodicTask(broker.platform.clock, () => this.#pollSites())
     this.#file = file
     this.#restart = restart
+    file.onChange = () => broker.admission.update()
+    this.admission = [
+      this.restored.outdatedUsers,
+      this.restored.unconfirmed,
+      this.expiredLease,
+      // Also before the first poll, and before the witness has had the time to respond.
+      {
+        action: 'holdWrites',
+        applies: () => !this.#hasPolled || this.#isSuperseded || this.#isLeaseOver,
+        expiresMs: () => this.#leaseEndMs ?? Number.POSITIVE_INFINITY,
+        fencesLog: true
+      }
+    ]
   }
 
-  start(): void {
+  open(): void {
     void this.#poll.every(POLL_INTERVAL_MS).run()
   }
 
-  stop(): void {
+  stopping(): void {
     this.#poll.cancel()
-  }
-
-  /** Whether this broker may accept writes if it leads. Checked for each send. */
-  get mayWrite(): boolean {
-    return (
-      this.#hasPolled && !this.#isSuperseded && !this.#isLeaseOver && !this.restored.awaitsMembers
-    )
   }
 
   get #isLeaseOver(): boolean {
@@ -122,7 +142,7 @@ export class Sites {
 
   async #pollSites(): Promise<void> {
     if (this.#isSuperseded) return
-    const { store, platform, logger } = this.#broker
+    const { store, platform, logger, admission } = this.#broker
     const { logId, members, selfId, membership } = store.raft.status()
     // A broker that is copying the log replays the group's earlier configurations.
     const belongs = membership === 'learner' || membership === 'voter'
@@ -131,14 +151,15 @@ export class Sites {
     this.#leaseEndMs = this.#witness === '' ? null : (this.#leaseEndMs ?? Number.NEGATIVE_INFINITY)
     const hasWitness = this.#witness !== '' && logId !== ''
     const hasJoined = this.follows && belongs
-    if (slaves.length === 0 && !hasWitness && !hasJoined && !this.restored.isProvisional) {
-      this.#hasPolled = true
-      return
-    }
+    const isAlone = slaves.length === 0 && !hasWitness && !hasJoined && !this.restored.isProvisional
+    this.#hasPolled ||= isAlone
+    admission.update()
+    if (isAlone) return
     // The lease starts at the query: a failover that the response does not reflect began later.
     const endMs = platform.clock.monotonicMs() + LEASE_MS
     const renew = (isConfirmed: boolean): void => {
       if (isConfirmed && hasWitness) this.#leaseEndMs = endMs
+      admission.update()
     }
     try {
       await Promise.all([
@@ -153,6 +174,7 @@ export class Sites {
       logger.error('LMQ3020: Failed to save the site state', { reason: reasonOf(error) })
     } finally {
       this.#hasPolled = true
+      admission.update()
     }
   }
 
@@ -228,6 +250,7 @@ export class Sites {
   async #yieldTo(newPrimary: string, fork: Fork, reason: string): Promise<void> {
     if (this.#isSuperseded || !this.#poll.isScheduled) return
     this.#isSuperseded = true
+    this.#broker.admission.update()
     const { config, platform, logger } = this.#broker
     const name = `ahead-${Math.floor(platform.clock.wallMs())}`
     const directory = join(config.settings.rootDirectory, name)

@@ -1,5 +1,4 @@
-export { BufferedOffsets } from './bufferedOffsets.ts'
-export { MasterLink } from './masterLink.ts'
 export { markAheadOfMaster, moveStore, quarantineStore } from './quarantine.ts'
 export { SlaveAckWaiter } from './slaveCopies.ts'
+export { Slaves } from './slaves.ts'
 export { openAsMaster } from './takeOver.ts'

@@ -17,7 +17,7 @@ import {
 import type { RaftStatus } from '../../../raft/index.ts'
 import type { ClusterContext } from '../../cluster/context.ts'
 
-type Needs = Pick<
+export type SlaveHost = Pick<
   ClusterContext,
   | 'platform'
   | 'logger'
@@ -28,6 +28,9 @@ type Needs = Pick<
   | 'address'
   | 'lacksMaster'
   | 'sites'
+  | 'admission'
+  | 'offsets'
+  | 'members'
 >
 
 /** Interval of checks whether master and slave can reach each other, ms. */
@@ -59,7 +62,7 @@ interface Endpoint {
  * broker's address in the group's configuration up to date.
  */
 export class MasterLink {
-  readonly #broker: Needs
+  readonly #broker: SlaveHost
   readonly #connected: () => void
   readonly #poll: PeriodicTask
   /** Monotonic time since which no name server lists a master, ms; null if one does. */
@@ -72,7 +75,7 @@ export class MasterLink {
   #wasMember: boolean = false
 
   /** `connected` is called with each check that finds the master. */
-  constructor(broker: Needs, connected: () => void) {
+  constructor(broker: SlaveHost, connected: () => void) {
     this.#broker = broker
     this.#poll = new PeriodicTask(broker.platform.clock, () => this.#check())
     this.#connected = connected
@@ -114,6 +117,7 @@ export class MasterLink {
       platform.clock.monotonicMs() - this.#masterMissingSinceMs >= ACTING_MASTER_DELAY_MS
     if (isDue === this.#isActing) return
     this.#isActing = isDue
+    this.#broker.admission.update()
     const { brokerName } = config.settings
     logger.info(isDue ? 'Slave acts as master' : 'Slave no longer acts as master', { brokerName })
     registration.registerNow()

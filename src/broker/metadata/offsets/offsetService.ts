@@ -19,10 +19,8 @@ type Needs = Pick<
   readonly groups: GroupService
 }
 
-/** Offsets that a slave buffers outside the log while its master is down. */
-export interface SlaveOffsets {
-  /** Whether the master is down, so that commits and queries are handled here. */
-  readonly lacksMaster: boolean
+/** Offsets that a member keeps outside the log while it serves consumers without a leader. */
+interface LocalOffsets {
   /** Returns false if the buffer is full. */
   put(offset: ConsumerOffset, mayGoBack: boolean): boolean
   /** Returns -1 if there is no offset. */
@@ -31,22 +29,19 @@ export interface SlaveOffsets {
   write(): Promise<void>
 }
 
-/**
- * Consumer offsets. All are in the log (R-A2), except those that a slave accepts while its master
- * is down.
- */
+/** Consumer offsets. All are in the log (R-A2), except those in `local`. */
 export class OffsetService {
   readonly order: CommitOrder
   readonly moved: MovedReaders
   readonly seekers: Seekers
   /** Commits stop at their messages, so that the log still owes them if this member dies. */
   readonly sendBacks: KeptSendBacks
+  /** Null unless this member handles commits and queries without a leader. */
+  local: LocalOffsets | null = null
   readonly #broker: Needs
   readonly #store: Store
-  readonly #buffered: SlaveOffsets | null
 
-  /** `buffered` is null if this broker is neither master nor slave. */
-  constructor(broker: Needs, order: CommitOrder, buffered: SlaveOffsets | null) {
+  constructor(broker: Needs, order: CommitOrder) {
     const { store, platform, logger } = broker
     this.#broker = broker
     this.moved = new MovedReaders(store, platform.clock, logger)
@@ -54,12 +49,6 @@ export class OffsetService {
     this.sendBacks = new KeptSendBacks(platform, logger)
     this.#store = store
     this.order = order
-    this.#buffered = buffered
-  }
-
-  /** Whether this is a slave whose master is down. It serves pulls, but no pops. */
-  get lacksMaster(): boolean {
-    return this.#buffered?.lacksMaster === true
   }
 
   /**
@@ -85,8 +74,8 @@ export class OffsetService {
     offset: { group: string; topic: string; queueId: number; offset: number },
     { heldMs, mayGoBack }: { heldMs: number; mayGoBack: boolean }
   ): void {
-    if (this.#buffered?.lacksMaster === true) {
-      this.#buffered.put(offset, mayGoBack)
+    if (this.local !== null) {
+      this.local.put(offset, mayGoBack)
       return
     }
     const { term } = this.#broker
@@ -100,9 +89,9 @@ export class OffsetService {
     { heldMs, mayGoBack }: { heldMs: number; mayGoBack: boolean }
   ): Promise<void> {
     const { term } = this.#broker
-    if (this.#buffered?.lacksMaster !== true)
+    if (this.local === null)
       await term.commitOffsetAndWait(this.resolve(offset), { ageMs: heldMs, mayGoBack })
-    else if (this.#buffered.put(offset, mayGoBack)) await this.#buffered.write()
+    else if (this.local.put(offset, mayGoBack)) await this.local.write()
     else
       throw new LimitReachedError('this slave cannot buffer more offsets until its master is back')
   }
@@ -115,8 +104,8 @@ export class OffsetService {
 
   /** Returns the offset as this node knows it now, -1 if there is none. */
   known(group: string, topic: string, queueId: number): number {
-    return this.#buffered?.lacksMaster === true
-      ? this.#buffered.find(group, topic, queueId)
+    return this.local !== null
+      ? this.local.find(group, topic, queueId)
       : visibleOffset(this.#broker, { group, topic, queueId })
   }
 
@@ -125,7 +114,7 @@ export class OffsetService {
    * accepted before. Rejects with NotLeaderError.
    */
   async query(group: string, topic: string, queueId: number): Promise<number> {
-    if (this.#buffered?.lacksMaster === true) return this.#buffered.find(group, topic, queueId)
+    if (this.local !== null) return this.local.find(group, topic, queueId)
     const { offsets } = this.#store
     // RocketMQ's clients query one queue after another, so a commit for each would add up.
     if (offsets.hasPending(group, topic, queueId)) await offsets.awaitApplied()
@@ -167,10 +156,10 @@ export class OffsetService {
   }
 
   /**
-   * Resolves when this node knows the ends of all queues. A slave whose master is down reports its
-   * local ones. Rejects with NotLeaderError.
+   * Resolves when this node knows the ends of all queues. With `local` offsets it reports its
+   * own. Rejects with NotLeaderError.
    */
   async awaitEndOffsets(): Promise<void> {
-    if (this.#buffered?.lacksMaster !== true) await this.#store.raft.readIndex()
+    if (this.local === null) await this.#store.raft.readIndex()
   }
 }

@@ -17,7 +17,6 @@ import { clientOf } from '../../core/caller.ts'
 import { EarlierDeadLetters } from '../../core/earlierDeadLetters.ts'
 import type { Caller, Handle, HandlerResult, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { isRollingBack } from '../../features/migration/migrationState.ts'
 import type { ProduceContext } from '../context.ts'
 import type { PendingSend } from '../stages.ts'
 import type { SendRejection } from '../validation/index.ts'
@@ -28,7 +27,7 @@ import type { ResponseRewrite } from './waiters.ts'
 
 type Needs = Pick<
   ProduceContext,
-  'config' | 'store' | 'term' | 'topics' | 'groups' | 'quotas' | 'stats'
+  'admission' | 'config' | 'store' | 'term' | 'topics' | 'groups' | 'quotas' | 'stats'
 >
 
 const EMPTY = Buffer.alloc(0)
@@ -227,9 +226,9 @@ class GeneralSend implements PendingSend {
           ? this.#finish(topic, queueId, atOnce)
           : this.putLocally(this.#broker.topics.find(topic.topicName) ?? topic)
       )
-    // RocketMQ would not get it any more. `WriteGate` cannot stop it: a closed gate also holds
-    // commands, and the rollback records its own progress with those.
-    if (isRollingBack(this.#broker.store)) throw this.term.notLeader()
+    // `WriteGate` cannot stop it: a closed gate also holds commands, and the feature that pauses
+    // the group records its own progress with those.
+    if (this.#broker.admission.state.isPaused) throw this.term.notLeader()
     const { header } = this
     const body = this.request.body ?? EMPTY
     const { connection, hostBytes } = this.caller

@@ -40,6 +40,7 @@ type Needs = Pick<
   | 'quotas'
   | 'stats'
   | 'gate'
+  | 'admission'
   | 'storeHost'
   | 'server'
 >
@@ -60,20 +61,18 @@ export class SendPath implements BatchSender {
   readonly congestion: Congestion
   readonly #largeSends: LargeSends
   readonly #broker: Needs
-  readonly #acceptsNewWrites: () => boolean
   /** The feature that has `holdsResponse`. */
   #holder: Pick<Feature, 'holdsResponse'> | undefined
   readonly #header = new SendHeader()
   /** null without access control. */
   readonly #signed: SignedValues | null
 
-  constructor(broker: Needs, acceptsNewWrites: () => boolean) {
+  constructor(broker: Needs) {
     this.#broker = broker
     this.#signed = broker.gate.isOn ? new SignedValues() : null
     this.validator = new SendValidator(broker)
     this.congestion = new Congestion(broker.store, broker.limits, broker.platform.memory)
     this.#largeSends = new LargeSends(broker.platform.clock, broker.store)
-    this.#acceptsNewWrites = acceptsNewWrites
     this.responses = new SendResponses(broker.config, broker.store, broker.storeHost, () =>
       fullDiskText(broker)
     )
@@ -95,7 +94,7 @@ export class SendPath implements BatchSender {
 
   /** Reads a header for `takeScanned`. Returns false if the request needs the general path. */
   scan(frame: Frame, into: SendHeader): boolean {
-    return this.#acceptsNewWrites() && scanSendHeader(frame, into, this.#signed)
+    return this.#broker.admission.takesNewWrites && scanSendHeader(frame, into, this.#signed)
   }
 
   /** Like `takeFrame`, for the frame that was scanned last. */

@@ -20,11 +20,11 @@ import { NO_STAGES, SendStages, type TopicStages } from '../stages.ts'
 import { isHalf, typeProblem } from './messageType.ts'
 import { NewMessage, type Rules } from './newMessage.ts'
 import { encodePair, PropertyScan, Selector } from './propertyScan.ts'
-import { FENCED, forbidden, ILLEGAL, type SendRejection, unsupported } from './rejection.ts'
+import { forbidden, ILLEGAL, type SendRejection, unsupported } from './rejection.ts'
 
 type Needs = Pick<
   ProduceContext,
-  'platform' | 'config' | 'store' | 'topics' | 'quotas' | 'gate' | 'storeHost'
+  'platform' | 'admission' | 'config' | 'store' | 'topics' | 'quotas' | 'gate' | 'storeHost'
 >
 
 const HOST_BITS_V6 = MessageSysFlag.bornHostV6 | MessageSysFlag.storeHostV6
@@ -68,10 +68,6 @@ export class SendValidator {
   /** The scanned message; after `check`, with its destination. */
   readonly message = new NewMessage(this.properties)
   readonly stages = new SendStages()
-  /** Whether the group's drain rejects new messages. The leader copies it from the log. */
-  isFenced: boolean = false
-  /** Whether the drain is finished. Retries are rejected too: the group may stop at any time. */
-  isEmpty: boolean = false
   readonly #broker: Needs
   readonly #storeHostBit: number
   #input: MessageInput
@@ -151,8 +147,9 @@ export class SendValidator {
     client: string,
     passesFence?: boolean
   ): SendRejection | null {
-    if (this.isFenced && passesFence !== true && (this.isEmpty || !isGroupTopic(topic.topicName)))
-      return FENCED
+    const { rejectSends } = this.#broker.admission.state
+    const fenced = passesFence === true ? null : (rejectSends?.rejection(topic.topicName) ?? null)
+    if (fenced !== null) return fenced
     const { values, settings } = this.#broker.config
     const fromMs = values.startAcceptSendRequestTimeStamp
     if (fromMs > 0 && this.#broker.platform.clock.wallMs() < fromMs)

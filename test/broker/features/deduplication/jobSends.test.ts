@@ -93,7 +93,7 @@ t.test('after a fork, the keys that were lost are new, and the others are not', 
 t.test('after a takeover, only the second site accepts a key', thorough(), async t => {
   const sites = await TwoSites.start(t, 1, siteWitness => ({ siteWitness, forwardHoldMillis: '0' }))
   await caughtUp(sites.of(SLAVE), sites.of('n0'))
-  await until(() => sites.of('n0').member.acceptsWrites())
+  await until(() => sites.of('n0').admission.acceptsWrites())
   const first = new Jobs(t, sites.of('n0'))
   await first.send('T', 'kept')
   await first.warmUp()
@@ -105,8 +105,8 @@ t.test('after a takeover, only the second site accepts a key', thorough(), async
   const taken = sites.mqadmin('siteTakeOver', '-b', slave.address, '-y')
   await until(() => sites.warnings.some(text => text.startsWith('LMQ3024')))
   await until(() => {
-    if (slave.member.rejectionReason === null) sites.moved.advance(100)
-    return sites.of(SLAVE).member.acceptsWrites()
+    if (slave.admission.rejectionReason === null) sites.moved.advance(100)
+    return sites.of(SLAVE).admission.acceptsWrites()
   })
   await taken
   t.equal((await first.send('T', 'late')).code, ResponseCode.SERVICE_NOT_AVAILABLE)

@@ -32,7 +32,7 @@ t.test('only a slave of the group, with a store, makes a member step down', asyn
     )
     await halt(other)
     t.notMatch(sites.warnings.join(), /Quarantining this store/)
-    t.ok(master.member.acceptsWrites())
+    t.ok(master.admission.acceptsWrites())
   }
   await claim('of another group', {}, /does not prove/)
   // With the slave's own id, the master could reach it and fill its store.

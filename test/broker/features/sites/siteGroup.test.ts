@@ -12,7 +12,8 @@ t.test('three members and a slave in another site', async t => {
     mappedFileSizeCommitLog: '1048576',
     forwardHoldMillis: '10000'
   }))
-  const leader = (): string => FIRST.find(id => sites.brokers.get(id)?.member.acceptsWrites()) ?? ''
+  const leader = (): string =>
+    FIRST.find(id => sites.brokers.get(id)?.admission.acceptsWrites()) ?? ''
   const takeOver = (...more: string[]): ReturnType<TwoSites['mqadmin']> =>
     sites.mqadmin('siteTakeOver', '-c', 'C', '-i', SLAVE, ...more)
   const failback = (): ReturnType<TwoSites['mqadmin']> =>
@@ -58,12 +59,12 @@ t.test('three members and a slave in another site', async t => {
       const { address } = await sites.open(SLAVE)
       await eventually(async () => (await sites.mqadmin('clusterList')).text.includes(address))
       t.match(await takeOver('-y'), { status: 0, text: /no siteWitness.*s10 leads, alone/s })
-      await until(() => sites.of(SLAVE).member.acceptsWrites())
+      await until(() => sites.of(SLAVE).admission.acceptsWrites())
       await sites.client(SLAVE).send('T', 'second site')
       const old = await Promise.all(FIRST.map(id => sites.open(id)))
       await until(() => {
         if (leader() !== '') throw new Error(`${leader()} takes writes`)
-        return old.every(broker => broker.member.rejectionReason === 'this broker is stopping')
+        return old.every(broker => broker.admission.rejectionReason === 'this broker is stopping')
       })
       t.match(await failback(), { status: 0, text: /n\d has quarantined 1 messages \(T 1\)/ })
       await copied()

@@ -18,7 +18,7 @@ t.test('a site that is cut off stops before the other one writes, and leads agai
     (await sites.client(id).send('T', body)).code
   await serving(sites.of('n0'))
   await caughtUp(sites.of(SLAVE), sites.of('n0'))
-  await until(() => sites.of('n0').member.acceptsWrites())
+  await until(() => sites.of('n0').admission.acceptsWrites())
   t.equal(await send('n0', 'both'), 0)
   const queue = { consumerGroup: 'G', topic: 'T', queueId: 0, commitOffset: 1 }
   await sites.client('n0').invoke(RequestCode.UPDATE_CONSUMER_OFFSET, queue)
@@ -38,9 +38,9 @@ t.test('a site that is cut off stops before the other one writes, and leads agai
   const before = sites.of(SLAVE)
   await until(() => sites.warnings.includes('LMQ3024: Taking over from the other site'))
   await until(() => {
-    if (before.member.rejectionReason === null) sites.moved.advance(100)
-    const writes = sites.of(SLAVE).member.acceptsWrites()
-    wroteBoth ||= writes && sites.of('n0').member.acceptsWrites()
+    if (before.admission.rejectionReason === null) sites.moved.advance(100)
+    const writes = sites.of(SLAVE).admission.acceptsWrites()
+    wroteBoth ||= writes && sites.of('n0').admission.acceptsWrites()
     return writes
   })
   t.match(await taken, { status: 0, text: /s10 leads, alone/ })
@@ -72,7 +72,7 @@ t.test(
   async t => {
     const broker = await startBroker(t, { siteWitness: '127.0.0.1:1', forwardHoldMillis: '0' })
     await until(() => broker.term.isActive)
-    t.notOk(broker.member.acceptsWrites())
+    t.notOk(broker.admission.acceptsWrites())
     await until(() => broker.sites.leaseProblem !== null)
     const reason = /the witness 127.0.0.1:1 does not respond/
     const client = new TestClient(t, broker.address)

@@ -32,7 +32,7 @@ function connect({ environment, names }: Pick<CalculatingReader, 'environment' |
   let address: string | undefined
   const queue = new JavaQueue(command => {
     const leader = environment.brokers.find(each =>
-      environment.running.get(each)?.member.acceptsWrites()
+      environment.running.get(each)?.admission.acceptsWrites()
     )
     address ??= leader && environment.addressOf(leader)
     if (leader === undefined || address !== environment.addressOf(leader))

@@ -145,14 +145,14 @@ export class Environment {
     this.start(this.secondGroup)
     await this.until(
       'the second group has a leader',
-      () => this.running.get(this.secondGroup)?.member.acceptsWrites() === true
+      () => this.running.get(this.secondGroup)?.admission.acceptsWrites() === true
     )
   }
 
   /** Returns the machine that accepts writes, once exactly one does. */
   async leader(): Promise<Machine> {
     const leaders = (): Machine[] =>
-      this.brokers.filter(m => this.running.get(m)?.member.acceptsWrites())
+      this.brokers.filter(m => this.running.get(m)?.admission.acceptsWrites())
     let found: Machine[] = []
     await this.until('one leader', () => {
       found = leaders()

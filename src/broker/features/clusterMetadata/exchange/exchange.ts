@@ -247,10 +247,10 @@ export class MetadataExchange implements MetadataPeers, PeerHost {
 
   /** Merges the changes since the backup: from one group that is current, or else from all. */
   async #updateRestored(): Promise<void> {
-    const { sites, gate, config, logger } = this.broker
+    const { sites, gate, config, logger, admission } = this.broker
     const isTrusted = config.values.trustRestoredUsers || !gate.isOn
     const all = (await this.#findPeers()).filter(({ address }) => address !== null || !isTrusted)
-    const canMerge = sites.mayWrite || all.length === 0
+    const canMerge = admission.mayAppend() || all.length === 0
     const peers = await this.#ask(all, peer => (canMerge ? peer.compare() : peer.probe()), true)
     const hasSource = peers.some(({ isSource }) => isSource)
     const isAwaited = ({ failure }: Peer): boolean =>
