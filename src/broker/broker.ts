@@ -19,6 +19,7 @@ import { BrokerAudit } from './features/accounts/audit/index.ts'
 import { AccountChanges, AuthService, brokerGate } from './features/accounts/auth/index.ts'
 import { ClusterMetadata } from './features/clusterMetadata/index.ts'
 import { OtherGroups } from './features/forwarding/otherGroups.ts'
+import { SendHolds } from './features/forwarding/sendHolds.ts'
 import { Migrating } from './features/migration/migrating.ts'
 import type { Migration } from './features/migration/migration.ts'
 import { Quotas } from './features/quotas/index.ts'
@@ -70,6 +71,7 @@ export class Broker implements AdminContext {
   readonly registration: Registration
   readonly largeResponses: LargeResponses
   readonly otherGroups: OtherGroups
+  readonly sendHolds: SendHolds = new SendHolds(this)
   readonly sites: Sites
   readonly access: AccessControl | null
   readonly auth: AuthService
@@ -165,7 +167,7 @@ export class Broker implements AdminContext {
     this.member = new Member(this, store)
     this.slaves = new Slaves(this)
     this.migrating = new Migrating(this, parts.openMigration)
-    this.#features = createFeatures(this, clients.feature, parts.fail)
+    this.#features = createFeatures(this, clients.feature, parts)
     const { all, handlers, fastPaths } = this.#features
     this.consumeHooks.install(all)
     this.member.install(all, handlers, fastPaths)

@@ -71,6 +71,7 @@ import { clientHandlers } from './metadata/clients/index.ts'
 import { groupCleanup } from './metadata/groups/groupCleanup.ts'
 import { lockHandlers } from './metadata/locks/index.ts'
 import { offsetHandlers } from './metadata/offsets/index.ts'
+import type { BrokerParts } from './parts.ts'
 import { SendPath, sending } from './produce/send/index.ts'
 
 /** The features of one broker, and the parts of them that its shared services need. */
@@ -104,7 +105,7 @@ export function createFeatures(
     readonly quotas: Quotas
   },
   clientTracking: Feature,
-  fail: (reason: string) => void
+  { fail, features = [] }: Pick<BrokerParts, 'fail' | 'features'>
 ): Features {
   const { secrets, access, offsets } = broker
   const sends = new SendPath(broker)
@@ -220,6 +221,7 @@ export function createFeatures(
     new ConditionLog(broker),
     brokerMetrics(broker),
     new OverviewService(broker),
+    ...features,
     // Must be last: it registers this broker as leader, after which clients connect.
     initialState(broker)
   ]

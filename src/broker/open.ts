@@ -21,6 +21,7 @@ import {
 import { Broker } from './broker.ts'
 import { assertUniqueBrokerName } from './cluster/registration/index.ts'
 import { type LiveConfig, reportKeys, reportOversized, type Settings } from './config/index.ts'
+import type { Feature } from './core/feature.ts'
 import { readKeyFile, Secrets } from './core/secrets/index.ts'
 import { AccessControl } from './features/accounts/acl/index.ts'
 import type { OpenMigration } from './features/migration/migration.ts'
@@ -44,6 +45,8 @@ export interface BrokerOptions {
   openMigration?: OpenMigration | undefined
   /** Required if the configuration has `objectStoreBucket`. */
   openTieredStore?: StoreOptions['openTieredStore']
+  /** Further features, which follow the broker's own. */
+  features?: readonly Feature[]
   /** Replaces LevelDB and the connection to the Raft node, for simulations. */
   adapters?: Pick<StoreOptions, 'openState' | 'openNode'>
 }
@@ -129,6 +132,7 @@ export async function openBroker(
       openMigration: migrates ? options.openMigration : undefined,
       siteFile,
       auditFiles: options.auditFiles,
+      features: options.features,
       fail: reason => options.onFatal?.(reason),
       restart: reason => options.onRestart?.(reason),
       storeHost: encodeHost(await storeAddress(config, platform, logger), port)

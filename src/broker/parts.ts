@@ -1,6 +1,7 @@
 import type { AuditFiles } from '../access/index.ts'
 import type { WritableStore } from '../store/index.ts'
 import type { AdminContext } from './admin/context.ts'
+import type { Feature } from './core/feature.ts'
 import type { OpenMigration } from './features/migration/migration.ts'
 import type { SiteFile } from './features/sites/index.ts'
 
@@ -12,6 +13,7 @@ export interface BrokerParts extends Pick<AdminContext, 'platform' | 'logger' | 
   readonly openMigration: OpenMigration | undefined
   readonly auditFiles: AuditFiles | undefined
   readonly siteFile: SiteFile
+  readonly features: readonly Feature[] | undefined
   /** Stops the broker permanently. */
   readonly fail: (reason: string) => void
   /** Stops the broker and opens it again. */

@@ -74,7 +74,7 @@ export function newDirectory(): string {
 export interface StartOptions
   extends Pick<
     BrokerOptions,
-    'adapters' | 'auditFiles' | 'onFatal' | 'onRestart' | 'openTieredStore'
+    'adapters' | 'auditFiles' | 'features' | 'onFatal' | 'onRestart' | 'openTieredStore'
   > {
   readonly logger?: Logger
   readonly platform?: Platform

@@ -1,5 +1,4 @@
 import type { CoreContext } from '../core/context.ts'
-import type { OtherGroups } from '../features/forwarding/otherGroups.ts'
 import type { ActingLocks } from '../features/slaves/actingLocks.ts'
 import type { ConsumerTable } from './clients/consumers.ts'
 import type { ProducerTable } from './clients/producers.ts'
@@ -20,8 +19,6 @@ export interface MetadataContext extends CoreContext {
   readonly offsets: OffsetService
   /** Offset resets of which consumers have not been notified. */
   readonly resets: PendingResets
-  /** Connections to the other broker groups of the cluster. */
-  readonly otherGroups: OtherGroups
   /** Locks that this slave grants while it acts as master; null if it does not. */
   readonly actingLocks: ActingLocks | null
   /**

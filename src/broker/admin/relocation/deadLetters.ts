@@ -30,8 +30,8 @@ import { RELOCATION_BYTES_MAX, RELOCATION_PAUSE_MS } from '../../core/pinned.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import { storedMessages } from '../../features/drain/step.ts'
 import { type Mark, storeOnce } from '../../features/due/index.ts'
+import type { ForwardingContext } from '../../features/forwarding/context.ts'
 import { isCopying, isRollingBack } from '../../features/migration/migrationState.ts'
-import type { MetadataContext } from '../../metadata/context.ts'
 
 /**
  * Default of `maxDeadLetterBytes`, as a fraction of the disk. With compacted topics, that stays
@@ -45,7 +45,7 @@ const UNITS_PER_READ = 1_024
 /** Bytes of an entry that are reserved for the offset commit. */
 const COMMIT_BYTES = 1_024
 
-export function keptDeadLetters(broker: MetadataContext): Feature {
+export function keptDeadLetters(broker: ForwardingContext): Feature {
   return {
     lead: term => void term.hold(new DeadLetterKeeper(broker, term)),
     pinned: {
@@ -60,10 +60,10 @@ export function keptDeadLetters(broker: MetadataContext): Feature {
 export class DeadLetterKeeper {
   /** The usage and its largest owner if the limit is near; otherwise null. */
   warning: string | null = null
-  readonly #broker: MetadataContext
+  readonly #broker: ForwardingContext
   readonly #term: LeaderTerm
 
-  constructor(broker: MetadataContext, term: LeaderTerm) {
+  constructor(broker: ForwardingContext, term: LeaderTerm) {
     this.#broker = broker
     this.#term = term
     // Other conditions report messages that cannot be read.

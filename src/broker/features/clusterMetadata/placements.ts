@@ -1,4 +1,5 @@
 /** Each topic's kind and placement as cluster metadata (docs/internals/cluster-metadata.md). */
+
 import {
   BoundedMap,
   forEachConcurrently,
@@ -40,6 +41,7 @@ import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { ADDED_TOPICS } from '../../metadata/groups/index.ts'
 import { PlacementError } from '../../metadata/topics/index.ts'
 import { storedMessages } from '../drain/step.ts'
+import type { ForwardingContext } from '../forwarding/context.ts'
 import { hasAccounts, type MetadataKind, valueKind } from './index.ts'
 import {
   COMPARED_POSITION,
@@ -50,6 +52,8 @@ import {
   parsePlacementKey,
   placementKey
 } from './storedPlacements.ts'
+
+type Needs = ClusterContext & Pick<ForwardingContext, 'sendHolds'>
 
 const PLACEMENT = 'placement'
 const DELETION = 'topicDeletion'
@@ -67,7 +71,7 @@ const REPORTED_TOPICS_MAX = 10
 /** Deletes a topic with all that belongs to it. `by` names the cause in the log. */
 type RemoveTopic = (term: LeaderTerm, topic: string, by: string) => Promise<void>
 
-export function topicPlacements(broker: ClusterContext, remove: RemoveTopic): Feature {
+export function topicPlacements(broker: Needs, remove: RemoveTopic): Feature {
   const observed = (kind: MetadataKind): MetadataKind => ({
     ...kind,
     async write(key, value, commit, term) {
@@ -88,7 +92,7 @@ export function topicPlacements(broker: ClusterContext, remove: RemoveTopic): Fe
 /** The placements in one leader term. Methods that write reject like `LeaderTerm.execute`. */
 export class Placements {
   readonly reconciliation: PeriodicTask
-  readonly #broker: ClusterContext
+  readonly #broker: Needs
   readonly #term: LeaderTerm
   readonly #remove: RemoveTopic
   /** Monotonic time at which a topic was last not created because its groups were missing, ms. */
@@ -101,7 +105,7 @@ export class Placements {
   /** Some placements whose kind differed from this group's then. */
   #differing: string[] = []
 
-  constructor(broker: ClusterContext, term: LeaderTerm, remove: RemoveTopic) {
+  constructor(broker: Needs, term: LeaderTerm, remove: RemoveTopic) {
     this.#broker = broker
     this.#term = term
     this.#remove = remove
@@ -319,13 +323,13 @@ export class Placements {
 
   /** Applies the deletions that this group has missed, and records up to where it knows all. */
   async #applyDeletions(): Promise<void> {
-    const { store, clusterMetadata, config, topics } = this.#broker
+    const { store, clusterMetadata, config, sendHolds } = this.#broker
     const fetched = clusterMetadata.peers?.fetchedPosition() ?? null
     for (const key of [...DELETIONS.keys(store.tables)]) {
       const [topic, group] = parsePlacementKey(key)
       if (group !== config.settings.brokerName) continue
       // No send may be acknowledged between the check and the deletion.
-      await topics.holds.during([topic], hold => {
+      await sendHolds.during([topic], hold => {
         hold.isSealed = true
         return this.#applyDeletion(topic, key)
       })

@@ -79,7 +79,7 @@ export class NextMessages {
       const found =
         validator.find(name) ?? (await validator.create(name, requested, this.#caller.address))
       if ('remark' in found) return found
-      this.#broker.topics.holds.recordStep(this.#broker.topics.find(header.topic), found)
+      this.#broker.sendHolds.recordStep(this.#broker.topics.find(header.topic), found)
     }
     return this.#read()
   }
@@ -143,9 +143,9 @@ export class NextMessages {
     const bornTimestamp = Math.round(this.#broker.store.storeClock.wallMs())
     const head = { flag, sysFlag: 0, bornTimestamp, reconsumeTimes: 0 }
     const input = validator.copiedInput(topic, head, caller.hostBytes, body)
-    const { topics, admission } = this.#broker
+    const { topics, sendHolds, admission } = this.#broker
     if (admission.state.rejectSends === null || input.topic !== topic.topicName) return input
-    const mayBeEndless = topics.holds.closesCycle(topics.find(this.#request.header.topic), topic)
+    const mayBeEndless = sendHolds.closesCycle(topics.find(this.#request.header.topic), topic)
     return mayBeEndless && !keepsOrder(topic) ? deferredForDrain(input) : input
   }
 }

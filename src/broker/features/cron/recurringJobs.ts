@@ -69,6 +69,7 @@ type Needs = Pick<
   | 'term'
   | 'topics'
   | 'otherGroups'
+  | 'sendHolds'
   | 'limits'
   | 'quotas'
   | 'stats'

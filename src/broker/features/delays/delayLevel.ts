@@ -9,7 +9,15 @@ import type { PostponedDelays } from './postponed.ts'
 
 type Needs = Pick<
   ScheduleContext,
-  'platform' | 'logger' | 'config' | 'store' | 'topics' | 'stats' | 'otherGroups' | 'storeHost'
+  | 'platform'
+  | 'logger'
+  | 'config'
+  | 'store'
+  | 'topics'
+  | 'stats'
+  | 'otherGroups'
+  | 'sendHolds'
+  | 'storeHost'
 >
 
 /** Maximum number of queue units read at once, and of messages in one entry. */

@@ -7,7 +7,15 @@ import { PostponedDelays } from './postponed.ts'
 
 type Needs = Pick<
   ScheduleContext,
-  'platform' | 'logger' | 'config' | 'store' | 'topics' | 'stats' | 'otherGroups' | 'storeHost'
+  | 'platform'
+  | 'logger'
+  | 'config'
+  | 'store'
+  | 'topics'
+  | 'stats'
+  | 'otherGroups'
+  | 'sendHolds'
+  | 'storeHost'
 >
 
 /** Delivers messages of RocketMQ's delay levels (`ScheduleMessageService`) during one term. */

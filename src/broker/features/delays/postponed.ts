@@ -6,7 +6,15 @@ import { deliveryAt } from '../pending/delivery.ts'
 
 type Needs = Pick<
   ScheduleContext,
-  'platform' | 'logger' | 'config' | 'store' | 'topics' | 'stats' | 'otherGroups' | 'storeHost'
+  | 'platform'
+  | 'logger'
+  | 'config'
+  | 'store'
+  | 'topics'
+  | 'stats'
+  | 'otherGroups'
+  | 'sendHolds'
+  | 'storeHost'
 >
 
 /** By log position. */

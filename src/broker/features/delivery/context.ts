@@ -1,5 +1,6 @@
 import type { ConsumeContext } from '../../consume/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import type { ForwardingContext } from '../forwarding/context.ts'
 import type { FilterCache } from '../sqlFilter/index.ts'
 import type { DeliveryModes } from './modes.ts'
 
@@ -11,7 +12,7 @@ export interface LightUse {
 }
 
 /** The services of the features that deliver messages in other ways than by pulls. */
-export interface DeliveryContext extends ConsumeContext {
+export interface DeliveryContext extends ConsumeContext, ForwardingContext {
   /** Lite topics and light message queues (LMQ). */
   readonly lite: LightUse
   /** Chooses how a group's messages are delivered. */

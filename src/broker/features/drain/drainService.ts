@@ -111,7 +111,7 @@ export class DrainService implements Feature<AdminContext> {
         if (this.#isLeaving || ownRecord(broker).state !== 'active')
           return response(ResponseCode.SERVICE_NOT_AVAILABLE, 'it is being drained too')
         const offered = request.decodeBody().groups
-        const leaving = [...offered.keys()].find(topic => broker.topics.isLeaving(topic))
+        const leaving = [...offered.keys()].find(topic => broker.sendHolds.isLeaving(topic))
         if (request.header.handsOver === true && leaving !== undefined)
           return response(
             ResponseCode.SYSTEM_ERROR,

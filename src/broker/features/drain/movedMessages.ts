@@ -163,7 +163,7 @@ async function storeMoved(
       topic === MARKERS_TOPIC
         ? markerRecord(properties.get(MessageProperty.KEYS) ?? '', storeHost)
         : copyForTopic(stored, topic, topics.presentQueue(topic, queueId), storeHost)
-    if (topics.isQueueClosed(topic, input.queueId))
+    if (broker.sendHolds.isQueueClosed(topic, input.queueId))
       return response(ResponseCode.SERVICE_NOT_AVAILABLE, `a queue of ${topic} has moved`)
     pushTo(inputs, idOf(message), { ...input, original: undefined })
   }

@@ -7,26 +7,27 @@ import {
   RequestCode
 } from '../../../protocol/index.ts'
 import type { TopicSettings } from '../../../store/index.ts'
-import type { MetadataContext } from '../../metadata/context.ts'
 import type { PendingSend, SendStage } from '../../produce/stages.ts'
 import { FENCED, type SendValidator } from '../../produce/validation/index.ts'
 import { forwardRejection } from '../accounts/steering.ts'
-import { type ForwardContext, forwardToOwner } from './forward.ts'
-
-type Needs = ForwardContext & Pick<MetadataContext, 'platform' | 'topics'>
+import type { ForwardingContext } from './context.ts'
+import { forwardToOwner } from './forward.ts'
 
 /** A held send is rejected before its producer's default timeout of 3 s, ms. */
 const HELD_MS_MAX = 2_000
 
 /** Makes sends wait while their topic is held, and follow it once it has moved to another group. */
-export function divertedSends(broker: Needs, { stages, properties }: SendValidator): SendStage {
-  const { topics, platform, gate } = broker
-  topics.holds.onChange = () => stages.refresh()
+export function divertedSends(
+  broker: ForwardingContext,
+  { stages, properties }: SendValidator
+): SendStage {
+  const { sendHolds, platform, gate } = broker
+  sendHolds.onChange = () => stages.refresh()
   return {
-    appliesTo: topic => topics.isDiverted(topic),
+    appliesTo: topic => sendHolds.isDiverted(topic),
     async divert(send: PendingSend, topic: TopicSettings): Promise<RemotingCommand | null> {
       const { request } = send
-      const hold = topics.holds.get(topic.topicName)
+      const hold = sendHolds.get(topic.topicName)
       if (hold !== undefined) {
         if (await settlesWithin(platform.clock, HELD_MS_MAX, hold.released)) return await send.run()
         // The producer of a one-way send would not learn of a rejection.

@@ -14,7 +14,7 @@ import {
   textsOf
 } from '../../../protocol/index.ts'
 import type { StaticTopic } from '../../../store/index.ts'
-import type { MetadataContext } from '../../metadata/context.ts'
+import type { ForwardingContext } from './context.ts'
 import type { InvokeOptions } from './otherGroups.ts'
 
 /** Fields that differ between a request for a logical queue and that for one of its segments. */
@@ -29,7 +29,7 @@ export type SegmentFields = Partial<
 const FORWARDED_REMARK = 'passed on for generation '
 
 /** The broker's services that forwarding uses. */
-export type ForwardContext = Pick<MetadataContext, 'config' | 'gate' | 'otherGroups'>
+export type ForwardContext = Pick<ForwardingContext, 'config' | 'gate' | 'otherGroups'>
 
 interface ForwardOptions extends Omit<InvokeOptions, 'signs'> {
   /** See `Caller.account`. */
@@ -96,7 +96,7 @@ export async function querySegment(
   command: RemotingCommand,
   { bname, queueId }: Segment,
   fields: SegmentFields,
-  broker: Pick<MetadataContext, 'otherGroups'>
+  broker: Pick<ForwardingContext, 'otherGroups'>
 ): Promise<RemotingCommand> {
   // This broker signs the request, so the other group would believe any account that it names.
   const original = { ...command.extFields }
@@ -115,7 +115,7 @@ export async function querySegment(
 export async function endOf(
   segment: Segment,
   topic: string,
-  broker: Pick<MetadataContext, 'config' | 'store' | 'otherGroups'>
+  broker: Pick<ForwardingContext, 'config' | 'store' | 'otherGroups'>
 ): Promise<number> {
   if (segment.bname === broker.config.settings.brokerName)
     return broker.store.queues.maxOffset(topic, segment.queueId)

@@ -1,5 +1,8 @@
-import { keepsOrder } from '../../../protocol/index.ts'
-import type { TopicSettings } from '../../../store/index.ts'
+import { keepsOrder, ownersOf } from '../../../protocol/index.ts'
+import { isStatic, type TopicSettings } from '../../../store/index.ts'
+import type { MetadataContext } from '../../metadata/context.ts'
+
+type Needs = Pick<MetadataContext, 'config' | 'topics'>
 
 /** A pause in the sends to some topics. It is not in the log, so no crash can leave one behind. */
 export interface SendHold {
@@ -18,6 +21,31 @@ export class SendHolds extends Map<string, SendHold> {
   onChange = (): void => {}
   /** The topics from which atomic steps have led to each topic, directly or not. */
   readonly #origins = new WeakMap<TopicSettings, Set<string>>()
+  readonly #broker: Needs
+
+  constructor(broker: Needs) {
+    super()
+    this.#broker = broker
+  }
+
+  /** Returns whether the topic's sends are held, or it has moved. */
+  isDiverted(topic: TopicSettings): boolean {
+    return topic.successor !== undefined || this.has(topic.topicName)
+  }
+
+  /** Returns whether a drain has begun to move the topic, and has not finished. */
+  isLeaving(topic: string): boolean {
+    return this.has(topic) || this.#broker.topics.find(topic)?.successor?.isFinished === false
+  }
+
+  /** Returns whether a queue accepts no messages, because it is moving to another group. */
+  isQueueClosed(topic: string, queueId: number): boolean {
+    const settings = this.#broker.topics.find(topic)
+    if (settings?.successor !== undefined || this.get(topic)?.isSealed === true) return true
+    if (settings === undefined || !isStatic(settings)) return false
+    const owner = ownersOf(settings, this.#broker.config.settings.brokerName).get(queueId)
+    return owner !== undefined && owner.next !== null
+  }
 
   /** Records an atomic step behind the fence. Returns whether its chain may be endless. */
   closesCycle(from: TopicSettings | undefined, to: TopicSettings): boolean {

@@ -52,7 +52,7 @@ import { untilWritable } from './values.ts'
 
 type Needs = Pick<
   DeliveryContext,
-  'platform' | 'store' | 'term' | 'logger' | 'topics' | 'stats' | 'quotas'
+  'platform' | 'store' | 'term' | 'logger' | 'topics' | 'sendHolds' | 'stats' | 'quotas'
 >
 
 /**
@@ -328,7 +328,7 @@ class GatewayRequest {
     if ('remark' in topic) return topic
     const { validator } = this.#path
     const { properties, bornHost, body } = message
-    if (this.#broker.topics.isDiverted(topic)) return MOVED
+    if (this.#broker.sendHolds.isDiverted(topic)) return MOVED
     // Remoting clients check this permission themselves.
     if ((topic.perm & TopicPerm.write) === 0) return forbidden(topic.topicName)
     // MQTT bodies may be empty.

@@ -1,4 +1,4 @@
-import type { ProduceContext } from '../../produce/context.ts'
+import type { ForwardingContext } from '../forwarding/context.ts'
 
 /** The services that deliver messages at a later time. */
-export type ScheduleContext = ProduceContext
+export type ScheduleContext = ForwardingContext

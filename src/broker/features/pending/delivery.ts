@@ -20,14 +20,14 @@ import {
   storedPropertyOf
 } from '../../../protocol/index.ts'
 import { dropIfHidden, type MessageInput, subjectIn } from '../../../store/index.ts'
-import type { ProduceContext } from '../../produce/context.ts'
 import { encodePair } from '../../produce/validation/propertyScan.ts'
 import { cancelledMarker, isReplacedRetry, unreadableError } from '../deduplication/markers.ts'
+import type { ForwardingContext } from '../forwarding/context.ts'
 import { forwardIfQueueMoved } from '../forwarding/lateMessages.ts'
 
 type Needs = Pick<
-  ProduceContext,
-  'logger' | 'config' | 'store' | 'topics' | 'otherGroups' | 'storeHost'
+  ForwardingContext,
+  'logger' | 'config' | 'store' | 'topics' | 'otherGroups' | 'sendHolds' | 'storeHost'
 >
 
 const REAL_TOPIC_NAME = Buffer.from(MessageProperty.REAL_TOPIC)
@@ -56,14 +56,14 @@ function deliveryOf(stored: Buffer, broker: Needs): MessageInput | null {
  * is damaged; other members repair it.
  */
 export async function readPending(
-  broker: Pick<ProduceContext, 'logger' | 'store'>,
+  broker: Pick<ForwardingContext, 'logger' | 'store'>,
   physicalOffset: number
 ): Promise<Buffer | null | 'unreadable'> {
   return (await broker.store.lookups.messageAt(physicalOffset)) ?? missing(broker, physicalOffset)
 }
 
 function missing(
-  { store, logger }: Pick<ProduceContext, 'logger' | 'store'>,
+  { store, logger }: Pick<ForwardingContext, 'logger' | 'store'>,
   physicalOffset: number
 ): null | 'unreadable' {
   if (
@@ -99,7 +99,7 @@ export async function deliveryAt(
       return cancelledMarker({ topic: message.topic, messageId }, broker.storeHost)
     }
     const finished = finish(message, stored)
-    if (!broker.topics.isQueueClosed(finished.topic, finished.queueId)) return finished
+    if (!broker.sendHolds.isQueueClosed(finished.topic, finished.queueId)) return finished
     return await forwardIfQueueMoved(finished, physicalOffset, broker)
   }
   broker.logger.warn('LMQ3064: Delayed message dropped: it names no topic', { physicalOffset })

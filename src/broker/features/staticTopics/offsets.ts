@@ -17,7 +17,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { StaticTopic } from '../../../store/index.ts'
 import type { Caller, HandlerResult } from '../../core/handler.ts'
-import type { MetadataContext } from '../../metadata/context.ts'
+import type { ForwardingContext } from '../forwarding/context.ts'
 import {
   endOf,
   forwardToOwner,
@@ -31,7 +31,7 @@ import { segmentsOf } from './mapping.ts'
 interface LogicalRequest<Request = RemotingCommand> {
   readonly request: Request
   readonly caller: Caller
-  readonly broker: MetadataContext
+  readonly broker: ForwardingContext
   readonly topic: StaticTopic
   readonly segments: readonly Segment[]
   /**
@@ -52,7 +52,7 @@ export async function handleLogically(
   topic: StaticTopic,
   request: OffsetRequest,
   caller: Caller,
-  broker: MetadataContext
+  broker: ForwardingContext
 ): Promise<RemotingCommand | null> {
   const { brokerName } = broker.config.settings
   const { queueId } = request.header

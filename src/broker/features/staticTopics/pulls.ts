@@ -21,13 +21,13 @@ import {
 import type { StaticTopic } from '../../../store/index.ts'
 import type { Caller } from '../../core/caller.ts'
 import type { ReadQueue } from '../../core/consumeHooks.ts'
-import type { MetadataContext } from '../../metadata/context.ts'
+import type { ForwardingContext } from '../forwarding/context.ts'
 import { endOf, forwardToOwner, querySegment, unknownQueue } from '../forwarding/forward.ts'
 import { isLogical, segmentsOf } from './mapping.ts'
 import { logicalResponse, type SegmentPart } from './queuePart.ts'
 
 type Needs = Pick<
-  MetadataContext,
+  ForwardingContext,
   'config' | 'gate' | 'store' | 'topics' | 'offsets' | 'otherGroups' | 'consumers'
 >
 

@@ -21,7 +21,15 @@ import { TimerCursor } from './timerCursor.ts'
 
 type Needs = Pick<
   ScheduleContext,
-  'platform' | 'logger' | 'config' | 'store' | 'topics' | 'stats' | 'otherGroups' | 'storeHost'
+  | 'platform'
+  | 'logger'
+  | 'config'
+  | 'store'
+  | 'topics'
+  | 'stats'
+  | 'otherGroups'
+  | 'sendHolds'
+  | 'storeHost'
 >
 
 const IN_FLIGHT_ENTRIES_MAX = 8

@@ -15,6 +15,7 @@ type Needs = Pick<
   | 'topics'
   | 'stats'
   | 'otherGroups'
+  | 'sendHolds'
   | 'storeHost'
 >
 

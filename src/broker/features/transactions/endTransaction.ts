@@ -16,8 +16,8 @@ import { clientOf } from '../../core/caller.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
 import type { Handlers } from '../../core/handler.ts'
 import { withReservation } from '../../core/reserving.ts'
-import type { ProduceContext } from '../../produce/context.ts'
 import { forwardIfQueueMoved } from '../forwarding/lateMessages.ts'
+import type { ScheduleContext } from '../pending/context.ts'
 import type { TransactionCloser } from './endings.ts'
 import { committedMessage, type HalfMessage, mayResolve, readHalf } from './halfMessage.ts'
 import { countEnded } from './metrics.ts'
@@ -45,8 +45,8 @@ interface EndRequest {
  */
 export function endTransaction(
   endings: TransactionCloser,
-  { limits, config }: Pick<ProduceContext, 'limits' | 'config'>
-): Handlers<ProduceContext> {
+  { limits, config }: Pick<ScheduleContext, 'limits' | 'config'>
+): Handlers<ScheduleContext> {
   const running = new QuotaUsage()
   const limit = limits.add({
     name: 'endTransactionPoolQueueCapacity',
@@ -92,7 +92,7 @@ export function endTransaction(
 async function applyDecision(
   end: EndRequest,
   endings: TransactionCloser,
-  broker: ProduceContext,
+  broker: ScheduleContext,
   memory: MemoryReservation
 ): Promise<RemotingCommand> {
   const bytes = await memory.load(DeliveryPool.append, () =>
@@ -112,7 +112,7 @@ async function applyDecision(
   let message = end.commits && isOpen ? committedMessage(half, broker) : null
   if (
     message !== null &&
-    broker.topics.isQueueClosed(message.topic, message.queueId) &&
+    broker.sendHolds.isQueueClosed(message.topic, message.queueId) &&
     !isDeleted()
   )
     message = await forwardIfQueueMoved(message, physicalOffset, broker)
@@ -133,7 +133,7 @@ async function applyDecision(
 function rejectionOf(
   end: EndRequest,
   half: HalfMessage,
-  broker: ProduceContext
+  broker: ScheduleContext
 ): RemotingCommand | null {
   if (!mayResolve(broker.gate, end.sender, end.account, half)) {
     const denied = { ...end.sender, user: end.account || end.sender.user }

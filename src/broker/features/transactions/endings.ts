@@ -1,11 +1,11 @@
 import { KeyedMutex, pause } from '../../../platform/index.ts'
 import { type AppendRejection, CLUSTER, type MessageInput } from '../../../store/index.ts'
-import type { ProduceContext } from '../../produce/context.ts'
 import { storeOnce } from '../due/index.ts'
+import type { ScheduleContext } from '../pending/context.ts'
 
 type Needs = Pick<
-  ProduceContext,
-  'platform' | 'logger' | 'config' | 'store' | 'term' | 'topics' | 'stats'
+  ScheduleContext,
+  'platform' | 'logger' | 'config' | 'store' | 'term' | 'topics' | 'sendHolds' | 'stats'
 >
 
 /** Pause between attempts while the log is busy, ms. */

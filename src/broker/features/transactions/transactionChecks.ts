@@ -4,8 +4,8 @@ import type { Connection } from '../../../remoting/index.ts'
 import type { UnresolvedTransaction } from '../../../store/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { newTopic } from '../../metadata/topics/index.ts'
-import type { ProduceContext } from '../../produce/context.ts'
 import { AT_ONCE, DueQueue, DueWork } from '../due/index.ts'
+import type { ScheduleContext } from '../pending/context.ts'
 import { OfflineProducerGroups } from './absentGroups.ts'
 import { CheckProducers, checkCommand } from './checkProducers.ts'
 import type { TransactionCloser } from './endings.ts'
@@ -17,13 +17,14 @@ import { abandonedMessage, type HalfMessage, readHalf } from './halfMessage.ts'
  */
 const GRPC_RECONNECT_MS = 11 * 60_000
 type Needs = Pick<
-  ProduceContext,
+  ScheduleContext,
   | 'platform'
   | 'logger'
   | 'config'
   | 'store'
   | 'producers'
   | 'topics'
+  | 'sendHolds'
   | 'stats'
   | 'gate'
   | 'storeHost'

@@ -24,7 +24,6 @@ import type { CoreContext } from '../../core/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { type FairLimit, hostOf, OWNER_FACTOR, STATE_FULL } from '../../core/limits/index.ts'
 import type { Ownership } from '../../core/metering.ts'
-import { SendHolds } from '../../features/forwarding/sendHolds.ts'
 import { TopicCreators } from './topicCreators.ts'
 
 type Needs = Pick<CoreContext, 'store' | 'term' | 'config' | 'logger' | 'limits'>
@@ -103,7 +102,6 @@ export function isLiteParent(topic: TopicSettings | undefined): boolean {
 
 /** The topics of this broker: read from the replicated table, created through the log. */
 export class TopicService {
-  readonly holds = new SendHolds()
   readonly #broker: Needs
   readonly #store: Store
   readonly #register: (topic: string) => Promise<void>
@@ -194,25 +192,6 @@ export class TopicService {
       .filter(([, { next }]) => next === null)
       .map(([queueId]) => queueId)
     return led[spread % led.length] ?? null
-  }
-
-  /** Returns whether a drain holds the topic's sends, or has moved it. */
-  isDiverted(topic: TopicSettings): boolean {
-    return topic.successor !== undefined || (this.holds.size > 0 && this.holds.has(topic.topicName))
-  }
-
-  /** Returns whether a drain has begun to move the topic, and has not finished. */
-  isLeaving(topic: string): boolean {
-    return this.holds.has(topic) || this.find(topic)?.successor?.isFinished === false
-  }
-
-  /** Returns whether a queue accepts no messages, because it is moving to another group. */
-  isQueueClosed(topic: string, queueId: number): boolean {
-    const settings = this.find(topic)
-    if (settings?.successor !== undefined || this.holds.get(topic)?.isSealed === true) return true
-    if (settings === undefined || !isStatic(settings)) return false
-    const owner = ownersOf(settings, this.#broker.config.settings.brokerName).get(queueId)
-    return owner !== undefined && owner.next !== null
   }
 
   /** Whether the topic is one of RocketMQ's or this cluster's system topics. */

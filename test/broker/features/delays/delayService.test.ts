@@ -77,9 +77,9 @@ class Fixture {
       logger: silentLogger,
       stats: { put: () => {} },
       topics: {
-        presentQueue: (_topic: string, queueId: number) => queueId,
-        isQueueClosed: () => false
-      }
+        presentQueue: (_topic: string, queueId: number) => queueId
+      },
+      sendHolds: { isQueueClosed: () => false }
     }
     const term = nextTerm(broker)
     return { service: new DelayLevels(broker as never, term), term }

@@ -152,9 +152,9 @@ class Fixture {
           return settings
         },
         ensureDeadLetter: async () => ({ topicName: '%DLQ%G' }),
-        presentQueue: () => 0,
-        isQueueClosed: () => false
-      }
+        presentQueue: () => 0
+      },
+      sendHolds: { isQueueClosed: () => false }
     }
     this.#broker = broker as never
     this.term = nextTerm(broker)

@@ -116,9 +116,9 @@ class Fixture {
       storeHost: HOST,
       config: { settings: { delayLevelsMs: [] } },
       topics: {
-        presentQueue: (_topic: string, queueId: number) => queueId,
-        isQueueClosed: () => false
+        presentQueue: (_topic: string, queueId: number) => queueId
       },
+      sendHolds: { isQueueClosed: () => false },
       logger: silentLogger,
       stats: { put: () => {} }
     }

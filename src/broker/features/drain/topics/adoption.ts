@@ -55,7 +55,7 @@ async function adopt(
   const present = topics.find(name)
   const problem = present === undefined ? null : adoptionProblem(broker, present, offered)
   if (problem !== null) return response(ResponseCode.SYSTEM_ERROR, `${name} ${problem}`)
-  if (opens === undefined) topics.holds.offers += 1
+  if (opens === undefined) broker.sendHolds.offers += 1
   const wasOpen = present !== undefined && (present.perm & TopicPerm.write) !== 0
   const isPrepared =
     present?.writeQueueNums === offered.writeQueueNums && present.successor === undefined
@@ -94,12 +94,12 @@ async function adopt(
 }
 
 function adoptionProblem(
-  { topics }: AdminContext,
+  { sendHolds }: AdminContext,
   present: TopicSettings,
   offered: TopicSettings
 ): string | null {
   const { topicName, successor, attributes } = present
-  if (topics.isLeaving(topicName)) return 'is leaving that group too'
+  if (sendHolds.isLeaving(topicName)) return 'is leaving that group too'
   if (topicKindOf(present) !== topicKindOf(offered)) return 'is of another kind there'
   // Keys that were deleted since would return.
   return successor !== undefined && isCompacted(attributes)
@@ -109,11 +109,11 @@ function adoptionProblem(
 
 /** Stores the values whose keys have no newer message. Sends wait until they are stored. */
 function storeValues(
-  { store, topics, storeHost }: AdminContext,
+  { store, topics, sendHolds, storeHost }: AdminContext,
   term: LeaderTerm,
   { header: { topic, position }, body }: RequestOf<'STORE_MOVED_VALUES'>
 ): Promise<RemotingCommand> {
-  return topics.holds.during([topic], async hold => {
+  return sendHolds.during([topic], async hold => {
     hold.isSealed = true
     await term.barrier(CLUSTER)
     // Only a checkpoint changes the table of keys.

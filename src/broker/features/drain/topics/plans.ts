@@ -156,8 +156,8 @@ export function isUnread(broker: AdminContext, drain: Drain, { topic, groups }: 
   )
 }
 
-function isOrderedForAll({ topics }: AdminContext, topic: TopicSettings): boolean {
-  return keepsOrder(topic) || topics.holds.linked.has(topic)
+function isOrderedForAll({ sendHolds }: AdminContext, topic: TopicSettings): boolean {
+  return keepsOrder(topic) || sendHolds.linked.has(topic)
 }
 
 /** Returns whether a group consumes in order, which an ordinary topic does not declare. */

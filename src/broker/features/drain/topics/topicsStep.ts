@@ -99,7 +99,7 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
           group === ''
             ? ['unread lite messages', topicName]
             : ['ordered messages', `${topicName}@${group}`]
-        const remedy = broker.topics.holds.linked.has(plan.topic)
+        const remedy = broker.sendHolds.linked.has(plan.topic)
           ? 'let their chains of atomic steps end'
           : 'let consumers catch up'
         const reason = `their keys move after them: ${remedy}, or use skipAccumulatedMessage`
@@ -115,7 +115,7 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
     const ordered = plans.filter(({ isOrdered }) => isOrdered)
     // A move to this group could not finish after its topic has left. The others report the moves
     // that have begun, and later ones change the count, so that no hold waits for a third group.
-    const { holds } = this.#broker.topics
+    const holds = this.#broker.sendHolds
     const { offers } = holds
     const names = ordered.map(({ topic }): [string, string[]] => [topic.topicName, []])
     for (const target of drain.targets) await exchangeReaders(drain, target, names, true)
@@ -169,7 +169,7 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
   async #handOver(drain: Drain, plans: readonly Plan[]): Promise<void> {
     const broker = this.#broker
     const {
-      topics,
+      sendHolds,
       platform: { clock }
     } = broker
     const { term } = drain
@@ -178,7 +178,7 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
     const untilMs = clock.monotonicMs() + holdMs
     // Two groups whose holds have collided must not try again at the same time.
     this.#nextHoldMs = untilMs + holdMs + broker.platform.random.below(holdMs)
-    await topics.holds.during(names, async hold => {
+    await sendHolds.during(names, async hold => {
       const positions = new Map<Plan, number>()
       // At least one of two groups that hand a topic to each other sees the other's hold.
       await forEachConcurrently(
@@ -239,7 +239,7 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
         consumed.push(plan)
     }
     const ready = consumed.filter(({ topic }) => broker.topics.find(topic.topicName) === topic)
-    const isLinked = ({ topic }: Plan): boolean => broker.topics.holds.linked.has(topic)
+    const isLinked = ({ topic }: Plan): boolean => broker.sendHolds.linked.has(topic)
     const areLinkedReady = ready.filter(isLinked).length === plans.filter(isLinked).length
     return ready.filter(plan => areLinkedReady || !isLinked(plan))
   }

@@ -1,0 +1,31 @@
+// tier: fast
+import t from 'tap'
+import type { Feature } from '../../../src/broker/core/feature.ts'
+import { illegal } from '../../../src/broker/produce/validation/index.ts'
+import { ResponseCode } from '../../../src/protocol/index.ts'
+import { serving, startBroker, TestClient } from '../helpers.ts'
+
+const KEYS = Buffer.from('KEYS')
+
+/** In the broker itself, this would be one more line in the list of features.ts. */
+const ordersNeedKeys: Feature = {
+  send: {
+    appliesTo: topic => topic.topicName.startsWith('Orders'),
+    check: message => (message.properties.text(KEYS) === null ? illegal('orders need a key') : null)
+  }
+}
+
+t.test('a feature adds a rule for the sends to some topics', async t => {
+  const broker = await startBroker(t, {}, { features: [ordersNeedKeys] })
+  await serving(broker)
+  const client = new TestClient(t, broker.address)
+
+  t.match(await client.send('Orders', 'x', { props: { KEYS: '42' } }), {
+    code: ResponseCode.SUCCESS
+  })
+  t.match(await client.send('Orders', 'x'), {
+    code: ResponseCode.MESSAGE_ILLEGAL,
+    remark: 'orders need a key'
+  })
+  t.match(await client.send('Logs', 'x'), { code: ResponseCode.SUCCESS })
+})
