@@ -1,8 +1,8 @@
 import { LanguageCode, OWN_LANGUAGE, RETRY_PREFIX } from '../../../protocol/index.ts'
 import type { ClusterContext } from '../../cluster/context.ts'
 import { readsByPop } from '../../features/assignment/index.ts'
-import { SKIPPED_BY_FILTER } from '../../features/pop/skippedOffsets.ts'
 import { isPulled } from '../../features/workers/pullers.ts'
+import { SKIPPED_BY_FILTER } from '../../features/workers/skippedOffsets.ts'
 import { type ClientInfo, type ConsumerGroup, isSameFilter } from '../../metadata/clients/index.ts'
 
 /** Maximum number of clients that are named for one risk. */

@@ -25,7 +25,7 @@ import {
 } from '../../features/clusterMetadata/index.ts'
 import { gatewayValues } from '../../features/gateways/quotas.ts'
 import { liteGroupOf } from '../../features/lite/index.ts'
-import { removeDeliveryRecords } from '../../features/pop/skippedOffsets.ts'
+import { removeDeliveryRecords } from '../../features/workers/skippedOffsets.ts'
 import { isDefault, newGroup, removePreSubscriptions } from '../../metadata/groups/index.ts'
 import { TOPIC_QUEUES_MAX } from '../../metadata/topics/index.ts'
 import type { AdminContext } from '../context.ts'

@@ -1,3 +1,4 @@
+import { ownerOfGroupName } from '../../features/failed/retryNames.ts'
 import {
   compareText,
   isForbiddenForSending,
@@ -25,10 +26,10 @@ import { StatName } from '../../core/stats/index.ts'
 import { Placements } from '../../features/clusterMetadata/placements.ts'
 import { otherPlacements } from '../../features/clusterMetadata/storedPlacements.ts'
 import { gatewayValues } from '../../features/gateways/quotas.ts'
-import { removeDeliveryRecords } from '../../features/pop/skippedOffsets.ts'
+import { removeDeliveryRecords } from '../../features/workers/skippedOffsets.ts'
 import { removePreSubscriptions } from '../../metadata/groups/index.ts'
 import { shownRange } from '../../metadata/offsets/index.ts'
-import { isLiteParent, ownerOfGroupName, queueCount } from '../../metadata/topics/index.ts'
+import { isLiteParent, queueCount } from '../../metadata/topics/index.ts'
 import type { AdminContext } from '../context.ts'
 import {
   changeFailed,

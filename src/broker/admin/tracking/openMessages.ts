@@ -3,7 +3,7 @@ import type { Store } from '../../../store/index.ts'
 import type { Handlers } from '../../core/handler.ts'
 import { Yielder } from '../../core/largeResponses.ts'
 import type { DeliveryContext } from '../../features/delivery/context.ts'
-import { leasedGroups } from '../../features/pop/leasedGroups.ts'
+import { leasedGroups } from '../../features/workers/leasedGroups.ts'
 import type { PendingIndex } from './pendingIndex.ts'
 import type { Pops } from './track.ts'
 

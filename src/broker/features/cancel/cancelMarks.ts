@@ -27,7 +27,7 @@ import { queryOtherMembers } from '../../metadata/clients/consumerIds.ts'
 import { markerName, markerRecord, wasCancelled } from '../deduplication/markers.ts'
 import { type Mark, storeOnce } from '../due/index.ts'
 import type { ScheduleContext } from '../pending/context.ts'
-import { mayHaveRun } from '../pop/leasedGroups.ts'
+import { mayHaveRun } from '../workers/leasedGroups.ts'
 import { hasForeignPullers } from '../workers/pullers.ts'
 import type { Copy } from './copies.ts'
 

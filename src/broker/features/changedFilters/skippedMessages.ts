@@ -13,9 +13,9 @@ import type { CheckedPull } from '../../core/consumeHooks.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { Handlers } from '../../core/handler.ts'
 import { differingSubscribers } from '../../metadata/clients/index.ts'
-import { keysOf } from '../pop/leasedGroups.ts'
-import { SKIPPED_BY_FILTER } from '../pop/skippedOffsets.ts'
 import { MemberFilter, selects } from '../sqlFilter/index.ts'
+import { keysOf } from '../workers/leasedGroups.ts'
+import { SKIPPED_BY_FILTER } from '../workers/skippedOffsets.ts'
 
 type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'consumers' | 'members' | 'term'>
 

@@ -1,3 +1,4 @@
+import { retryTopicsOfPop } from '../failed/retryNames.ts'
 import { KeyedMutex, pause } from '../../../platform/index.ts'
 import {
   COMPLETION_STEPS_MAX,
@@ -19,7 +20,6 @@ import type { Feature } from '../../core/feature.ts'
 import type { Caller, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { originIdOf } from '../../core/originId.ts'
-import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import type { SendPath } from '../../produce/send/index.ts'
 import { relocatedPosition } from '../delivery/acks.ts'
 import type { DeliveryContext } from '../delivery/context.ts'

@@ -1,3 +1,4 @@
+import { retryTopicsOfPop } from './retryNames.ts'
 import {
   DLQ_PREFIX,
   encodeHost,
@@ -26,7 +27,7 @@ import { EarlierDeadLetters } from '../../core/earlierDeadLetters.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { originIdOf } from '../../core/originId.ts'
 import { storedBytes } from '../../core/stats/index.ts'
-import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
+import { newTopic } from '../../metadata/topics/index.ts'
 import type { ProduceContext } from '../../produce/context.ts'
 import {
   ILLEGAL,

@@ -4,9 +4,9 @@
  * failover in between may deliver it twice, but never loses it.
  */
 
+import { retryTopicsOfPop } from '../failed/retryNames.ts'
 import { ordersKeylessByQueue } from '../../../protocol/index.ts'
 import { dropIfHidden, type PopQueueRef, subjectIn } from '../../../store/index.ts'
-import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import type { DeliveryContext } from '../delivery/context.ts'
 import { nextOffsetOf, queuesOf } from '../delivery/remainingRetries.ts'
 import { KeyDispatcherPool } from './dispatchers.ts'

@@ -3,10 +3,10 @@ import type { TopicSettings } from '../../../store/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { DeliveryContext } from '../delivery/context.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
+import { leasedGroups, recordRedelivery } from '../workers/leasedGroups.ts'
 import { hasForeignPullers, isPulled } from '../workers/pullers.ts'
-import { leasedGroups, recordRedelivery } from './leasedGroups.ts'
+import { recordSkips } from '../workers/skippedOffsets.ts'
 import type { PopReader } from './popReader.ts'
-import { recordSkips } from './skippedOffsets.ts'
 
 /** Time after a pop without leases for which its group is assumed to have such a member, ms. */
 const SHARED_MS = 60_000

@@ -6,8 +6,8 @@ import type { DeliveryContext } from '../delivery/context.ts'
 import type { Outcomes } from '../delivery/mode.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import { FailedMessages, retryDelayLevel } from '../failed/index.ts'
+import { leasedGroups } from '../workers/leasedGroups.ts'
 import { InFlight } from './inFlight.ts'
-import { leasedGroups } from './leasedGroups.ts'
 import { Revival } from './revival.ts'
 
 /**

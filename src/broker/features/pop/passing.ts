@@ -17,7 +17,7 @@ import type { FairLimit } from '../../core/limits/index.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import { type GroupFilter, hasOtherFilters, otherRecipients } from '../delivery/recipients.ts'
 import { MemberFilter } from '../sqlFilter/index.ts'
-import { leasedGroups } from './leasedGroups.ts'
+import { leasedGroups } from '../workers/leasedGroups.ts'
 import type { PopResult } from './popResult.ts'
 
 /** Fraction of the limit of batches in flight up to which a group passes messages on. */

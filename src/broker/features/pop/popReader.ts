@@ -1,3 +1,4 @@
+import { retryTopicsOfPop } from '../failed/retryNames.ts'
 import {
   getPhysicalOffset,
   getQueueOffset,
@@ -18,19 +19,18 @@ import {
 } from '../../../store/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
-import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import { firstOffset } from '../delivery/firstOffset.ts'
 import type { QueuePosition } from '../delivery/mode.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import { nextOffsetOf, retryQueuesOf } from '../delivery/remainingRetries.ts'
 import { isLeftToPullers, isPulled } from '../workers/pullers.ts'
+import type { OffsetMove } from '../workers/skippedOffsets.ts'
 import { LightBatch } from './lightBatch.ts'
 import { Passing, type PopRead } from './passing.ts'
 import { asDelivered, deliverablePrefix, markOf, messagesIn } from './poppedMessages.ts'
 import { PopResult } from './popResult.ts'
 import type { PopPositions } from './positions.ts'
 import { queueOrderOf } from './queueOrder.ts'
-import type { OffsetMove } from './skippedOffsets.ts'
 import { takeCommand } from './takeCommand.ts'
 import { WaitingJobs } from './waitingJobs.ts'
 

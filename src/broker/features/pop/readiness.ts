@@ -1,3 +1,4 @@
+import { retryTopicsOfPop } from '../failed/retryNames.ts'
 import { retryTopic } from '../../../protocol/index.ts'
 import {
   orderUnblockAtMs,
@@ -5,7 +6,6 @@ import {
   type Store,
   type TopicSettings
 } from '../../../store/index.ts'
-import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import type { DeliveryContext } from '../delivery/context.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import { hasOtherFilters, RECHECK_MS } from '../delivery/recipients.ts'

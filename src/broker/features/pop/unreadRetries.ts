@@ -1,3 +1,4 @@
+import { retryTopicsOfPop } from '../failed/retryNames.ts'
 import { reasonOf } from '../../../platform/index.ts'
 import {
   decodeStoredMessage,
@@ -12,7 +13,7 @@ import {
   subjectIn
 } from '../../../store/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
+import { newTopic } from '../../metadata/topics/index.ts'
 import { readsByPop } from '../assignment/index.ts'
 import type { DeliveryContext } from '../delivery/context.ts'
 import type { PopPolls } from '../delivery/polls.ts'

@@ -1,7 +1,7 @@
 import type { LeaseHolder, PopCheckpoint } from '../../../store/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { leasedGroups } from './leasedGroups.ts'
+import { leasedGroups } from '../workers/leasedGroups.ts'
 
 type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'consumers'>
 

@@ -1,3 +1,4 @@
+import { retryTopicsOfPop } from '../failed/retryNames.ts'
 import { pause } from '../../../platform/index.ts'
 import {
   decodeProperties,
@@ -24,7 +25,7 @@ import type { Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { quotaResponse } from '../../core/metering.ts'
 import { storedBytes } from '../../core/stats/index.ts'
-import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
+import { newTopic } from '../../metadata/topics/index.ts'
 import type { DeliveryContext } from '../delivery/context.ts'
 
 /** Space for what is added to the properties later: LMQ name, offset and receipt handle. */

@@ -1,3 +1,4 @@
+import { retryTopicsOfPop } from '../failed/retryNames.ts'
 import { redeliveryNeeds, topicNeed } from '../../../access/index.ts'
 import { type MemoryReservation, pause, reasonOf } from '../../../platform/index.ts'
 import {
@@ -27,7 +28,6 @@ import type { Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { type AccountUsage, quotaResponse, untilReadable } from '../../core/metering.ts'
 import { withReservation } from '../../core/reserving.ts'
-import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import { messageRejection } from '../accounts/auth/index.ts'
 import type { DeliveryContext } from '../delivery/context.ts'
 import { earlierFailures, type Failed, FailedMessages, retryDelayLevel } from '../failed/index.ts'

@@ -1,2 +1,1 @@
-export { ownerOfGroupName, retryTopicsOfPop } from './retryNames.ts'
 export * from './topicService.ts'

@@ -1,3 +1,4 @@
+import { ownerOfGroupName } from '../../failed/retryNames.ts'
 import {
   AccessGate,
   Account,
@@ -10,7 +11,6 @@ import {
 import type { Logger, Platform } from '../../../../platform/index.ts'
 import type { Store } from '../../../../store/index.ts'
 import type { LiveConfig } from '../../../config/index.ts'
-import { ownerOfGroupName } from '../../../metadata/topics/index.ts'
 import type { AccessControl } from '../acl/index.ts'
 import type { AccountChanges } from './accountChanges.ts'
 import type { AuthService } from './authService.ts'

@@ -17,7 +17,6 @@ import type { InFlightMessages } from '../../core/consumeHooks.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
 import { countSkipped } from '../../metadata/groups/index.ts'
-import { hasForeignPullers } from '../workers/pullers.ts'
 import {
   type Deleted,
   keysOf,
@@ -26,6 +25,7 @@ import {
   recordRedelivery,
   unfinishedOffset
 } from './leasedGroups.ts'
+import { hasForeignPullers } from './pullers.ts'
 
 /**
  * `beforeStart`: the group began after them. `skipped`: an operator moved its offset past them.
