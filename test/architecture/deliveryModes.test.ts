@@ -20,7 +20,7 @@ function filesWith(pattern: RegExp, within = /^/): string[] {
 
 t.test('requests reach a delivery mode only through its interface', async t => {
   const fronts =
-    /^(?:consume\/(?:delivery|retry|gateways)\/|admin\/(?:tracking\/\w+|metrics\/lag|requests\/(?:offsets|consumption))\.ts)/
+    /^(?:features\/(?:delivery|retry|gateways)\/|admin\/(?:tracking\/\w+|metrics\/lag|requests\/(?:offsets|consumption))\.ts)/
   t.ok(filesWith(/\bmodes\b/, fronts).length >= 10, 'the fronts were found')
   const mode =
     /from '[^']*\/(?:pop|keyed|lite)\/|tables\.keyed|ByKey\b|isLightQueue|lightQueueOf|\w(?<!Delivery)Mode\(/
@@ -29,22 +29,22 @@ t.test('requests reach a delivery mode only through its interface', async t => {
 
 t.test('ordering by key has a single integration point', async t => {
   t.strictSame(filesWith(/from '[^']*\/keyed\//), ['features.ts'])
-  t.strictSame(filesWith(/from '[^']*\/(?:pop|lite)\//, /^consume\/keyed\//), [])
+  t.strictSame(filesWith(/from '[^']*\/(?:pop|lite)\//, /^features\/keyed\//), [])
   const outside = filesWith(
     /\.keyed\b|Keyed(?:Mode|Progress|Change)|OrderedByKey|ORDER_BY|[Oo]rder by key/,
-    /^(?!consume\/keyed\/)/
+    /^(?!features\/keyed\/)/
   )
   t.ok(outside.length <= KEYED_FILES_MAX, outside.join(' '))
 })
 
 t.test('the interfaces of modes and capabilities have no optional methods', async t => {
-  const interfaces = /^consume\/delivery\/mode\.ts/
+  const interfaces = /^features\/delivery\/mode\.ts/
   t.equal(filesWith(/interface/, interfaces).length, 1)
   t.strictSame(filesWith(/\w\?\(/, interfaces), [])
 })
 
 t.test('one file builds the responses of pops', async t => {
   t.strictSame(filesWith(/\b(?:reviveQid|orderCountInfo|hasMsg):/), [
-    'consume/delivery/responses.ts'
+    'features/delivery/responses.ts'
   ])
 })

@@ -1,4 +1,3 @@
-import { ownerOfGroupName } from '../../features/failed/retryNames.ts'
 import {
   compareText,
   isForbiddenForSending,
@@ -25,6 +24,7 @@ import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { StatName } from '../../core/stats/index.ts'
 import { Placements } from '../../features/clusterMetadata/placements.ts'
 import { otherPlacements } from '../../features/clusterMetadata/storedPlacements.ts'
+import { ownerOfGroupName } from '../../features/failed/retryNames.ts'
 import { gatewayValues } from '../../features/gateways/quotas.ts'
 import { removeDeliveryRecords } from '../../features/workers/skippedOffsets.ts'
 import { removePreSubscriptions } from '../../metadata/groups/index.ts'

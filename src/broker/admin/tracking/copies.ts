@@ -1,6 +1,5 @@
 /** Delays, retries and dead letters are copies of a message. All of them keep its UNIQ_KEY. */
 
-import { ownerOfGroupName } from '../../features/failed/retryNames.ts'
 import { reasonOf } from '../../../platform/index.ts'
 import {
   DLQ_PREFIX,
@@ -24,6 +23,7 @@ import {
   newestMarkers,
   relocatedName
 } from '../../features/deduplication/markers.ts'
+import { ownerOfGroupName } from '../../features/failed/retryNames.ts'
 
 /** Internal topics that contain messages until they are delivered to their real topic. */
 export const STAGING_TOPICS: readonly string[] = [

@@ -162,7 +162,7 @@ export class PullPath {
     return isAdmitted ? quotas.payerOf(signed, code, from) : null
   }
 
-  /** Returns the general path, for topics with stages and headers that the scanner does not read. */
+  /** Returns the general path, for stages and for headers that the scanner does not read. */
   handlers(): Handlers<ConsumeContext> {
     const { consumeHooks, topics } = this.#broker
     const read: ReadQueue = (header, { connection, account }, part) =>

@@ -1,4 +1,3 @@
-import { retryTopicsOfPop } from '../failed/retryNames.ts'
 import { KeyedMutex, pause } from '../../../platform/index.ts'
 import {
   COMPLETION_STEPS_MAX,
@@ -24,6 +23,7 @@ import type { SendPath } from '../../produce/send/index.ts'
 import { relocatedPosition } from '../delivery/acks.ts'
 import type { DeliveryContext } from '../delivery/context.ts'
 import { storeOnce } from '../due/index.ts'
+import { retryTopicsOfPop } from '../failed/retryNames.ts'
 import { CompletedMarks } from './completedMarks.ts'
 import { NextMessages } from './nextMessages.ts'
 import { leaseOf, listedSteps, type Source, type Step, type StepFields } from './step.ts'

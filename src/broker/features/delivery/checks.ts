@@ -1,4 +1,6 @@
 import {
+  liteTopicOf,
+  poppedTopicOf,
   popRetryTopic,
   type RemotingCommand,
   ResponseCode,
@@ -6,7 +8,13 @@ import {
   TopicPerm,
   WORKER_BATCH_MAX
 } from '../../../protocol/index.ts'
-import { POP_MESSAGES_MAX, TOPIC_NAME_BYTES_MAX, type TopicSettings } from '../../../store/index.ts'
+import {
+  type GroupSettings,
+  liteParentOf,
+  POP_MESSAGES_MAX,
+  TOPIC_NAME_BYTES_MAX,
+  type TopicSettings
+} from '../../../store/index.ts'
 import { STATE_FULL } from '../../core/limits/index.ts'
 import {
   isTagType,
@@ -14,7 +22,7 @@ import {
   SubscriptionSyntaxError,
   tagSubscription
 } from '../../metadata/clients/index.ts'
-import { liteReadProblem } from '../lite/liteReads.ts'
+import { isLiteParent, type TopicService } from '../../metadata/topics/index.ts'
 import { FilterSyntaxError, SQL92 } from '../sqlFilter/index.ts'
 import type { DeliveryContext } from './context.ts'
 import type { Outcomes } from './mode.ts'
@@ -117,6 +125,22 @@ export function outcomesProblem(pop: PopRequest, { outcomes }: Outcomes): string
   return other === undefined
     ? null
     : `an outcome names a topic that a pop of ${pop.topic} does not read`
+}
+
+/**
+ * Returns why a group may not pull, pop or peek the queues of a topic, or null. Those of a parent
+ * contain all of its lite topics, and the clients of a lite group get only those that they
+ * subscribe to. RocketMQ leaves this check to its proxy.
+ */
+export function liteReadProblem(
+  group: GroupSettings | undefined,
+  topic: string,
+  topics: Pick<TopicService, 'find'>
+): string | null {
+  if (group === undefined || liteParentOf(group) === null) return null
+  const parent = liteTopicOf(topic)?.parent ?? poppedTopicOf(topic, group.groupName)
+  if (!isLiteParent(topics.find(parent))) return null
+  return `lite group must use LITE mode: ${group.groupName} reads ${parent} only by subscribing to its lite topics`
 }
 
 /** Rejects a read by which a lite group would bypass its subscriptions. */

@@ -1,8 +1,9 @@
 /** Messages in the retry topics of a group that pops in order. */
-import { retryTopicsOfPop } from '../failed/retryNames.ts'
+
 import type { RemotingCommand } from '../../../protocol/index.ts'
 import type { PopQueueRef, TopicSettings } from '../../../store/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
+import { retryTopicsOfPop } from '../failed/retryNames.ts'
 import type { PopRequest } from './popRequest.ts'
 
 type Needs = Pick<ConsumeContext, 'store' | 'config' | 'gate'>

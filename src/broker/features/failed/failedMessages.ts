@@ -1,4 +1,3 @@
-import { retryTopicsOfPop } from './retryNames.ts'
 import {
   DLQ_PREFIX,
   encodeHost,
@@ -36,6 +35,7 @@ import {
   type SendValidator
 } from '../../produce/validation/index.ts'
 import { encodePair } from '../../produce/validation/propertyScan.ts'
+import { retryTopicsOfPop } from './retryNames.ts'
 
 /** The delay level of the first retry, 10 s (RocketMQ's `AbstractSendMessageProcessor`). */
 const FIRST_RETRY_LEVEL = 3

@@ -1,9 +1,9 @@
 /** Handles state that is left over from before a group consumed a topic in key order. */
 
-import { retryTopicsOfPop } from '../failed/retryNames.ts'
 import { RETRY_QUEUE_ID, STRANDED } from '../../../store/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
 import { queuesOf, remainingRetryTopic } from '../delivery/remainingRetries.ts'
+import { retryTopicsOfPop } from '../failed/retryNames.ts'
 
 type Needs = Pick<ConsumeContext, 'store' | 'config' | 'gate'>
 

@@ -4,11 +4,11 @@
  * failover in between may deliver it twice, but never loses it.
  */
 
-import { retryTopicsOfPop } from '../failed/retryNames.ts'
 import { ordersKeylessByQueue } from '../../../protocol/index.ts'
 import { dropIfHidden, type PopQueueRef, subjectIn } from '../../../store/index.ts'
 import type { DeliveryContext } from '../delivery/context.ts'
 import { nextOffsetOf, queuesOf } from '../delivery/remainingRetries.ts'
+import { retryTopicsOfPop } from '../failed/retryNames.ts'
 import { KeyDispatcherPool } from './dispatchers.ts'
 import { redeliver } from './operations.ts'
 import { keyOf, propertyOf, retryRef } from './topicLog.ts'

@@ -1,4 +1,3 @@
-import { retryTopicsOfPop } from '../failed/retryNames.ts'
 import { getQueueId, retryTopic } from '../../../protocol/index.ts'
 import { dropIfHidden, type MessageInput, STRANDED, subjectIn } from '../../../store/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
@@ -6,6 +5,7 @@ import { newTopic } from '../../metadata/topics/index.ts'
 import type { DeliveryContext } from '../delivery/context.ts'
 import { queuesOf } from '../delivery/remainingRetries.ts'
 import { type DueJob, DueWork, NEVER } from '../due/index.ts'
+import { retryTopicsOfPop } from '../failed/retryNames.ts'
 import { copyForTopic } from '../pending/delivery.ts'
 
 const POLL_MS = 1_000

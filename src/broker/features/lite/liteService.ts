@@ -1,8 +1,11 @@
+import { isLightQueue, RETRY_PREFIX } from '../../../protocol/index.ts'
 import { CLUSTER, type TopicSettings } from '../../../store/index.ts'
 import type { PullStage } from '../../core/consumeHooks.ts'
 import type { MetricFamilies } from '../../core/families.ts'
 import type { Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import { isLiteParent } from '../../metadata/topics/index.ts'
+import { liteReadProblem } from '../delivery/checks.ts'
 import type { DeliveryContext, LightUse } from '../delivery/context.ts'
 import type { PopPolls } from '../delivery/polls.ts'
 import { ackLiteMessages } from './acks.ts'
@@ -11,7 +14,6 @@ import { liteInfoHandlers } from './info.ts'
 import { LmqNamer } from './lightQueues.ts'
 import { liteGroupOf } from './liteGroup.ts'
 import { LiteMode } from './liteMode.ts'
-import { liteReadProblem, mayHaveLiteMessages } from './liteReads.ts'
 import { queuesOf, Subscribers } from './subscribers.ts'
 import { LiteSubscriptions } from './subscriptions.ts'
 
@@ -50,8 +52,11 @@ export class LiteService implements LightUse {
   }
 
   pullStage(topic: TopicSettings): PullStage | null {
-    if (!mayHaveLiteMessages(topic)) return null
-    return { groupProblem: group => liteReadProblem(group, topic.topicName, this.#broker.topics) }
+    const name = topic.topicName
+    // POP's retry topics have the parent's name after one of these characters.
+    const mayHaveRetries = name.startsWith(RETRY_PREFIX) && /[_+]/.test(name)
+    if (!isLiteParent(topic) && !isLightQueue(name) && !mayHaveRetries) return null
+    return { groupProblem: group => liteReadProblem(group, name, this.#broker.topics) }
   }
 
   get waiting(): number {

@@ -1,4 +1,3 @@
-import { retryTopicsOfPop } from '../failed/retryNames.ts'
 import {
   getPhysicalOffset,
   getQueueOffset,
@@ -23,6 +22,7 @@ import { firstOffset } from '../delivery/firstOffset.ts'
 import type { QueuePosition } from '../delivery/mode.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import { nextOffsetOf, retryQueuesOf } from '../delivery/remainingRetries.ts'
+import { retryTopicsOfPop } from '../failed/retryNames.ts'
 import { isLeftToPullers, isPulled } from '../workers/pullers.ts'
 import type { OffsetMove } from '../workers/skippedOffsets.ts'
 import { LightBatch } from './lightBatch.ts'

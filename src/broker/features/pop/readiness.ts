@@ -1,4 +1,3 @@
-import { retryTopicsOfPop } from '../failed/retryNames.ts'
 import { retryTopic } from '../../../protocol/index.ts'
 import {
   orderUnblockAtMs,
@@ -10,6 +9,7 @@ import type { DeliveryContext } from '../delivery/context.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import { hasOtherFilters, RECHECK_MS } from '../delivery/recipients.ts'
 import { nextOffsetOf, retryQueuesOf } from '../delivery/remainingRetries.ts'
+import { retryTopicsOfPop } from '../failed/retryNames.ts'
 import { isLeftToPullers } from '../workers/pullers.ts'
 import { PopReader } from './popReader.ts'
 import { WaitingJobs } from './waitingJobs.ts'

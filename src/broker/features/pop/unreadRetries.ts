@@ -1,4 +1,3 @@
-import { retryTopicsOfPop } from '../failed/retryNames.ts'
 import { reasonOf } from '../../../platform/index.ts'
 import {
   decodeStoredMessage,
@@ -20,6 +19,7 @@ import type { PopPolls } from '../delivery/polls.ts'
 import { nextOffsetOf, queuesOf } from '../delivery/remainingRetries.ts'
 import { storeOnce } from '../due/index.ts'
 import { FailedMessages } from '../failed/index.ts'
+import { retryTopicsOfPop } from '../failed/retryNames.ts'
 import { copyForTopic } from '../pending/delivery.ts'
 import { hasForeignPullers, isPulled } from '../workers/pullers.ts'
 

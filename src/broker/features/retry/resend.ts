@@ -1,4 +1,3 @@
-import { retryTopicsOfPop } from '../failed/retryNames.ts'
 import { pause } from '../../../platform/index.ts'
 import {
   decodeProperties,
@@ -27,6 +26,7 @@ import { quotaResponse } from '../../core/metering.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import { newTopic } from '../../metadata/topics/index.ts'
 import type { DeliveryContext } from '../delivery/context.ts'
+import { retryTopicsOfPop } from '../failed/retryNames.ts'
 
 /** Space for what is added to the properties later: LMQ name, offset and receipt handle. */
 const ADDED_BYTES = 1_024

@@ -1,4 +1,3 @@
-import { retryTopicsOfPop } from '../failed/retryNames.ts'
 import { redeliveryNeeds, topicNeed } from '../../../access/index.ts'
 import { type MemoryReservation, pause, reasonOf } from '../../../platform/index.ts'
 import {
@@ -31,6 +30,7 @@ import { withReservation } from '../../core/reserving.ts'
 import { messageRejection } from '../accounts/auth/index.ts'
 import type { DeliveryContext } from '../delivery/context.ts'
 import { earlierFailures, type Failed, FailedMessages, retryDelayLevel } from '../failed/index.ts'
+import { retryTopicsOfPop } from '../failed/retryNames.ts'
 import { abortFailure } from '../workers/abortedJobs.ts'
 import { loadFailedMessage } from './failedMessage.ts'
 import { RepeatedRequests } from './repeatedRequests.ts'

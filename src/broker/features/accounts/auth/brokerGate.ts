@@ -1,4 +1,3 @@
-import { ownerOfGroupName } from '../../failed/retryNames.ts'
 import {
   AccessGate,
   Account,
@@ -11,6 +10,7 @@ import {
 import type { Logger, Platform } from '../../../../platform/index.ts'
 import type { Store } from '../../../../store/index.ts'
 import type { LiveConfig } from '../../../config/index.ts'
+import { ownerOfGroupName } from '../../failed/retryNames.ts'
 import type { AccessControl } from '../acl/index.ts'
 import type { AccountChanges } from './accountChanges.ts'
 import type { AuthService } from './authService.ts'

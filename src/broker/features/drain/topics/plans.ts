@@ -1,6 +1,5 @@
 /** Decides where each topic of a draining group goes, and what it has to wait for. */
 
-import { retryTopicsOfPop } from '../../failed/retryNames.ts'
 import { forEachConcurrently } from '../../../../platform/index.ts'
 import {
   compareText,
@@ -14,6 +13,7 @@ import {
 import type { TopicSettings } from '../../../../store/index.ts'
 import type { AdminContext } from '../../../admin/context.ts'
 import { Yielder } from '../../../core/largeResponses.ts'
+import { retryTopicsOfPop } from '../../failed/retryNames.ts'
 import { unclaimedLiteMessages } from '../../lite/index.ts'
 import { isCreatedOnDemand } from '../movedMessages.ts'
 import { firstUnfiltered, readersOf } from '../readers.ts'
