@@ -5,7 +5,7 @@ import type { WritableStore } from '../store/index.ts'
 import type { AdminContext } from './admin/context.ts'
 import { MemberAdmission } from './cluster/admission.ts'
 import { Member } from './cluster/member.ts'
-import { Placements, Registration } from './cluster/registration/index.ts'
+import { Registration } from './cluster/registration/index.ts'
 import type { LiveConfig } from './config/index.ts'
 import { PullHolds } from './consume/pull/index.ts'
 import { ConsumeHooks } from './core/consumeHooks.ts'
@@ -24,7 +24,6 @@ import { Migrating } from './features/migration/migrating.ts'
 import type { Migration } from './features/migration/migration.ts'
 import { Quotas } from './features/quotas/index.ts'
 import { Sites } from './features/sites/index.ts'
-import type { ActingLocks } from './features/slaves/actingLocks.ts'
 import { Slaves } from './features/slaves/index.ts'
 import { FilterCache } from './features/sqlFilter/index.ts'
 import { createFeatures, type Features } from './features.ts'
@@ -103,7 +102,6 @@ export class Broker implements AdminContext {
     this.address = parts.address
     this.storeHost = parts.storeHost
     this.members = new MemberLinks(parts)
-    this.sites = new Sites(this, parts.siteFile, parts.restart)
     this.startedMs = platform.clock.wallMs()
     this.#beganMs = platform.clock.monotonicMs()
     this.audit = new BrokerAudit(this, parts.auditFiles)
@@ -126,7 +124,6 @@ export class Broker implements AdminContext {
     this.topics = new TopicService(this, {
       owners: () => this.quotas.storage,
       audited: (topic, create) => this.audit.autoCreate('topics', topic, create),
-      placements: term => term.get(Placements),
       register: topic => this.registration.topicsChanged([topic])
     })
     this.groups = new GroupService(this, {
@@ -134,7 +131,7 @@ export class Broker implements AdminContext {
       hasClients: group =>
         this.consumers.find(group) !== undefined || this.#features.isPopping(group)
     })
-    this.forbidden = new ForbiddenReads(this)
+    this.forbidden = new ForbiddenReads(store)
     this.offsets = new OffsetService(
       this,
       new CommitOrder(platform.clock, () => config.settings.idleMs)
@@ -159,12 +156,12 @@ export class Broker implements AdminContext {
       term: () => this.term,
       clock: platform.clock,
       brokerId: () => this.brokerId(),
-      isProvisional: () => this.sites.restored.isProvisional,
       isMember: () => this.member.isRoutable()
     })
     this.largeResponses = new LargeResponses(platform.clock)
     this.otherGroups = new OtherGroups(this)
     this.member = new Member(this, store)
+    this.sites = new Sites(this, parts.siteFile, parts.restart)
     this.slaves = new Slaves(this)
     this.migrating = new Migrating(this, parts.openMigration)
     this.#features = createFeatures(this, clients.feature, parts)
@@ -187,10 +184,6 @@ export class Broker implements AdminContext {
 
   get migration(): Migration | null {
     return this.migrating.migration
-  }
-
-  get actingLocks(): ActingLocks | null {
-    return this.slaves.actingLocks
   }
 
   brokerId(): number {

@@ -28,6 +28,7 @@ import {
   MetadataExchange,
   metadataExchange
 } from './features/clusterMetadata/exchange/index.ts'
+import type { SharesMetadata } from './features/clusterMetadata/index.ts'
 import { Placements, topicPlacements } from './features/clusterMetadata/placements.ts'
 import { CompactedSends } from './features/compaction/compaction.ts'
 import { CompletionService } from './features/completion/index.ts'
@@ -60,7 +61,6 @@ import { type Quotas, quotas } from './features/quotas/index.ts'
 import { requestReplyHandlers } from './features/reply/index.ts'
 import { consumerSendBack, RepeatedRequests, resendMessage } from './features/retry/index.ts'
 import { RepeatedSends } from './features/sendIds/repeatedSends.ts'
-import type { Sites } from './features/sites/index.ts'
 import { SlaveAckWaiter } from './features/slaves/index.ts'
 import { sqlFilters } from './features/sqlFilter/index.ts'
 import { staticTopics } from './features/staticTopics/feature.ts'
@@ -98,7 +98,6 @@ function requests<Context>(handlers: Handlers<Context>): Feature<Context> {
 /** Creates all features. A new one takes one line in `all`. */
 export function createFeatures(
   broker: AdminContext & {
-    readonly sites: Sites
     readonly slaves: Feature
     readonly migrating: Feature
     readonly audit: BrokerAudit
@@ -128,11 +127,13 @@ export function createFeatures(
   const drains: DrainService = new DrainService(broker, () =>
     all.flatMap(({ drain }) => drain ?? [])
   )
-  const all: Feature<typeof broker>[] = [
+  const all: (Feature<typeof broker> & SharesMetadata)[] = [
     // core
     new AccountsLease(broker),
     broker.stats,
     broker.rates,
+    // Precedes the quotas, which also count the requests that it handles itself.
+    broker.slaves,
     quotas(broker),
     // metadata
     { ...clientTracking, ...requests(clientHandlers) },
@@ -145,6 +146,12 @@ export function createFeatures(
     { ...requests(assignmentHandlers(broker)), metadata: [requestModeKind(broker)] },
     // security
     { start: () => access?.start(secrets), stop: () => access?.stop() },
+    {
+      initialize: () =>
+        broker.auth.ensureInitialUsers(name =>
+          broker.audit.recordOwn('CREATE_INITIAL_USER', `User:${name}`)
+        )
+    },
     broker.audit.feature,
     new KeyActivation(broker, fail),
     secretRenewals(broker),
@@ -161,7 +168,6 @@ export function createFeatures(
       term.find(MetadataExchange)?.listed(listing)
       void term.find(Placements)?.reconciliation.run()
     }),
-    broker.slaves,
     broker.sites,
     broker.migrating,
     // produce
@@ -223,7 +229,7 @@ export function createFeatures(
     new OverviewService(broker),
     ...features,
     // Must be last: it registers this broker as leader, after which clients connect.
-    initialState(broker)
+    initialState(broker, () => all)
   ]
   sends.install(all)
   for (const kind of all.flatMap(({ metadata = [] }) => metadata))

@@ -1,6 +1,5 @@
 export { handleProbe } from './admin/probes.ts'
 export { Broker } from './broker.ts'
-export type { ClusterContext } from './cluster/context.ts'
 export { relayKeysOf } from './cluster/forward/index.ts'
 export {
   configKeys,

@@ -1,15 +1,24 @@
-import type { ClusterContext } from '../cluster/context.ts'
 import type { LargeResponses } from '../core/largeResponses.ts'
+import type { ExchangeContext } from '../features/clusterMetadata/context.ts'
 import type { DeliveryContext } from '../features/delivery/context.ts'
+import type { CopiedMaster } from '../features/migration/copiedMaster.ts'
+
+/** A member as operators see it: with its accounts, site, slaves and migration. */
+export interface MemberContext extends ExchangeContext {
+  /** The RocketMQ master that the group copies; null if there is none. */
+  readonly migration: CopiedMaster | null
+  /** Returns whether this is a SYNC_MASTER without a slave. */
+  lacksSlave(): boolean
+}
 
 /**
  * The whole broker. Only code that needs several layers depends on it; other code uses the lowest
  * context that suffices.
  */
-export interface AdminContext extends ClusterContext, DeliveryContext {
-  readonly gate: ClusterContext['gate']
-  readonly audit: ClusterContext['audit']
-  readonly admission: ClusterContext['admission']
+export interface AdminContext extends MemberContext, DeliveryContext {
+  readonly gate: MemberContext['gate']
+  readonly audit: MemberContext['audit']
+  readonly admission: MemberContext['admission']
   readonly largeResponses: LargeResponses
   /** Wall clock time of the start, ms. */
   readonly startedMs: number

@@ -1,9 +1,9 @@
 import { pause, type TextResponse } from '../../platform/index.ts'
-import type { ClusterContext } from '../cluster/context.ts'
 import type { Member } from '../cluster/member.ts'
 import { MetadataExchange } from '../features/clusterMetadata/exchange/index.ts'
+import type { MemberContext } from './context.ts'
 
-interface Probed extends ClusterContext {
+interface Probed extends MemberContext {
   readonly member: Member
 }
 

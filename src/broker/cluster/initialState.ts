@@ -3,10 +3,10 @@ import { CLUSTER } from '../../store/index.ts'
 import type { Feature } from '../core/feature.ts'
 import type { LeaderTerm } from '../core/leaderTerm.ts'
 import { ensureKeys } from '../core/members/keys.ts'
-import { MetadataExchange } from '../features/clusterMetadata/exchange/index.ts'
-import { JOINING } from '../features/clusterMetadata/index.ts'
 import type { ClusterContext } from './context.ts'
+import { queryNameServers } from './registration/clusterGroups.ts'
 import { BEGAN_EMPTY } from './registration/formerLogs.ts'
+import { isJoining, JOINING } from './registration/storedGroups.ts'
 
 /** Initial retry backoff in ms. It doubles after each failure, up to the maximum. */
 const RETRY_MIN_MS = 1_000
@@ -14,9 +14,11 @@ const RETRY_MAX_MS = 60_000
 /** Time after which a new group registers without topics, so that `check` can ask it why, ms. */
 const JOIN_WAIT_MS = 3_000
 
-/** Creates the system topics, built-in groups and initial users. */
-export function initialState(broker: ClusterContext): Feature {
-  const create = (term: LeaderTerm): void => void createInitialState(broker, term)
+type Features = readonly Feature<never>[]
+
+/** Creates the system topics, the built-in groups, and what the features `initialize`. */
+export function initialState(broker: ClusterContext, features: () => Features): Feature {
+  const create = (term: LeaderTerm): void => void createInitialState(broker, term, features())
   broker.config.onChange(changed => {
     if (changed.includes('autoCreateTopicEnable') && broker.admission.acceptsWrites())
       create(broker.term)
@@ -25,14 +27,18 @@ export function initialState(broker: ClusterContext): Feature {
 }
 
 /**
- * Creates the topics, groups and users that every broker group needs. Retries until it succeeds or
+ * Creates the state that every broker group needs. Retries until it succeeds or
  * the term ends: without its system topics, a group cannot auto-create topics for
  * producers. Registers after each attempt, so that existing topics are not delayed.
  */
-async function createInitialState(broker: ClusterContext, term: LeaderTerm): Promise<void> {
+async function createInitialState(
+  broker: ClusterContext,
+  term: LeaderTerm,
+  features: Features
+): Promise<void> {
   const continues = (): boolean => term.isActive && !broker.admission.isStopping
   for (let retries = 0; continues(); retries++) {
-    const isCreated = await ensureInitialState(broker, term).then(
+    const isCreated = await ensureInitialState(broker, term, features).then(
       () => true,
       (error: unknown) => {
         broker.logger.warn('LMQ3010: Failed to create the system topics; retrying', {
@@ -48,19 +54,11 @@ async function createInitialState(broker: ClusterContext, term: LeaderTerm): Pro
 }
 
 async function ensureInitialState(
-  {
-    secrets,
-    platform,
-    topics,
-    groups,
-    auth,
-    audit,
-    store,
-    config,
-    clusterMetadata
-  }: ClusterContext,
-  term: LeaderTerm
+  broker: ClusterContext,
+  term: LeaderTerm,
+  features: Features
 ): Promise<void> {
+  const { secrets, platform, topics, groups, store, config } = broker
   const isNew = store.tables.topics.size === 0 && config.settings.nameServers.length > 0
   await Promise.all([
     isNew ? term.execute(JOINING.put('', true), CLUSTER) : null,
@@ -68,15 +66,24 @@ async function ensureInitialState(
     term.initializeFeatureLevel(),
     ensureKeys(term, secrets, platform.random)
   ])
-  let users: Promise<void> | undefined
-  const ensureUsers = (): Promise<void> =>
-    auth.ensureInitialUsers(name => audit.recordOwn('CREATE_INITIAL_USER', `User:${name}`))
-  if (clusterMetadata.isJoining) {
-    const joined = term.get(MetadataExchange).join(() => {
-      users = ensureUsers()
-      return users
-    })
-    await settlesWithin(platform.clock, JOIN_WAIT_MS, joined)
+  let initializing: Promise<void> | undefined
+  const initialize = (): Promise<void> => {
+    initializing = Promise.all(features.map(feature => feature.initialize?.())).then(() => {})
+    return initializing
   }
-  await Promise.all([topics.ensureSystemTopics(), groups.ensureBuiltIn(), users ?? ensureUsers()])
+  if (isJoining(store)) {
+    const joined = features.find(feature => feature.joinCluster)?.joinCluster?.(term, initialize)
+    if (joined !== undefined) await settlesWithin(platform.clock, JOIN_WAIT_MS, joined)
+    else {
+      // A group that has replaced a wiped one leaps before it has a topic (R-F6).
+      await queryNameServers(broker, term)
+      await initialize()
+      await term.execute(JOINING.put('', null), CLUSTER)
+    }
+  }
+  await Promise.all([
+    topics.ensureSystemTopics(),
+    groups.ensureBuiltIn(),
+    initializing ?? initialize()
+  ])
 }

@@ -2,7 +2,6 @@ import type { Logger, Platform } from '../../platform/index.ts'
 import type { RemotingClient, RemotingServer } from '../../remoting/index.ts'
 import type { Store } from '../../store/index.ts'
 import type { LiveConfig } from '../config/index.ts'
-import type { ClusterMetadata } from '../features/clusterMetadata/index.ts'
 import type { Audit, Gate } from './access.ts'
 import type { Admission } from './admission.ts'
 import type { ConsumeHooks } from './consumeHooks.ts'
@@ -24,8 +23,6 @@ export interface CoreContext {
   readonly store: Store
   /** Passwords and keys in the log. */
   readonly secrets: Secrets
-  /** The records that all groups of the cluster share. */
-  readonly clusterMetadata: ClusterMetadata
   readonly server: RemotingServer
   /** Connections to name servers and other groups. */
   readonly client: RemotingClient

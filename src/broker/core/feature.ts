@@ -1,6 +1,5 @@
 import type { RaftStatus } from '../../raft/index.ts'
 import type { Connection } from '../../remoting/index.ts'
-import type { MetadataKind } from '../features/clusterMetadata/index.ts'
 import type { DrainStep } from '../features/drain/step.ts'
 import type { SendWaiter } from '../produce/send/waiters.ts'
 import type { SendIds, SendStage } from '../produce/stages.ts'
@@ -43,6 +42,16 @@ export interface Feature<Context = CoreContext> extends ConsumeFeature {
    * state are registered with the term, which ends them.
    */
   lead?(term: LeaderTerm): void
+  /**
+   * Creates the state without which a group must not serve. Each leader calls it before it
+   * registers, and again after a rejection.
+   */
+  initialize?(): Promise<void>
+  /**
+   * Takes over what a new group needs from its cluster, calls `initialize`, and clears `JOINING`.
+   * Resolves after the first attempt, and continues until one succeeds. At most one feature has it.
+   */
+  joinCluster?(term: LeaderTerm, initialize: () => Promise<void>): Promise<void>
   /** Called on every member when its role or its group's leader changes, before `lead`. */
   roleChanged?(status: RaftStatus): void
   /** Clears the state of a client's closed connection. */
@@ -58,8 +67,6 @@ export interface Feature<Context = CoreContext> extends ConsumeFeature {
   holdsResponse?(send: SendWaiter, respond: (send: SendWaiter) => void): boolean
   /** Its messages that pin old segments of the log. */
   readonly pinned?: PinnedMessages
-  /** Its kinds of cluster metadata. */
-  readonly metadata?: readonly MetadataKind[]
   /** The steps that move or await its state before the broker group is removed. */
   readonly drain?: readonly DrainStep[]
   /** Adds its metrics to a scrape. */

@@ -1,5 +1,4 @@
 import type { CoreContext } from '../core/context.ts'
-import type { ActingLocks } from '../features/slaves/actingLocks.ts'
 import type { ConsumerTable } from './clients/consumers.ts'
 import type { ProducerTable } from './clients/producers.ts'
 import type { ForbiddenReads, GroupService } from './groups/index.ts'
@@ -19,8 +18,6 @@ export interface MetadataContext extends CoreContext {
   readonly offsets: OffsetService
   /** Offset resets of which consumers have not been notified. */
   readonly resets: PendingResets
-  /** Locks that this slave grants while it acts as master; null if it does not. */
-  readonly actingLocks: ActingLocks | null
   /**
    * Returns whether all consumers have had time to send a heartbeat since this member started.
    * Until then, the other members have more complete lists.

@@ -1,6 +1,6 @@
 /** Finds the clients that would lose or gain access by moving between RocketMQ and this member. */
 import type { X509Certificate } from 'node:crypto'
-import type { ClusterContext } from '../../broker/index.ts'
+import type { MigrationContext } from '../../broker/index.ts'
 import {
   checkTls,
   type Platform,
@@ -27,7 +27,7 @@ type Side = TlsProfile & { readonly name: string }
 
 /** Records the differences that prevent a cutover. Rejects if the master cannot be probed. */
 export async function compareAccess(
-  broker: ClusterContext,
+  broker: MigrationContext,
   master: RemoteBroker,
   findings: Findings
 ): Promise<void> {
@@ -60,7 +60,7 @@ export async function compareAccess(
 
 /** Resolves to the differences that prevent a rollback. Rejects if a side cannot be read. */
 export async function accessDifferencesOfRollback(
-  broker: ClusterContext,
+  broker: MigrationContext,
   master: RemoteBroker
 ): Promise<string[]> {
   const { platform } = broker
@@ -120,7 +120,7 @@ async function lockouts({ tls, disk, clock }: Platform, from: Side, to: Side): P
 
 /** Compares the whitelists, and the permissions of the accounts that both sides have. */
 async function grantDifferences(
-  { access }: ClusterContext,
+  { access }: MigrationContext,
   master: RemoteBroker
 ): Promise<string[]> {
   if (access === null || !hasPlainAcl(await master.settings())) return []

@@ -1,7 +1,7 @@
 /** The accounts of a running RocketMQ broker: those of `plain_acl.yml`, or the users of 5.3. */
 
 import { isDeepStrictEqual } from 'node:util'
-import type { ClusterContext } from '../../broker/index.ts'
+import type { MigrationContext } from '../../broker/index.ts'
 import { forEachConcurrently } from '../../platform/index.ts'
 import {
   type AclInfo,
@@ -21,7 +21,7 @@ import type { RemoteBroker } from './remoteBroker.ts'
 export const SAMPLE_SECRET_KEY = '12345678'
 
 type Settings = ReadonlyMap<string, string>
-type Dependencies = Pick<ClusterContext, 'access' | 'auth' | 'config'>
+type Dependencies = Pick<MigrationContext, 'access' | 'auth' | 'config'>
 
 /** An account with the keys of `plain_acl.yml`. */
 export interface PlainAccount {

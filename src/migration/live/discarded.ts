@@ -1,5 +1,5 @@
 /** The timer messages and POP retries that RocketMQ discards while a cutover fences it. */
-import type { ClusterContext } from '../../broker/index.ts'
+import type { MigrationContext } from '../../broker/index.ts'
 import {
   decodeStoredMessage,
   encodePopHandle,
@@ -21,7 +21,7 @@ const RETRY_AFTER_MS = 1_000
 
 /** Makes up for what a master has discarded. It must accept writes again. */
 export async function restoreDiscarded(
-  broker: ClusterContext,
+  broker: MigrationContext,
   follower: Follower,
   current: () => RemoteBroker
 ): Promise<void> {
@@ -78,7 +78,7 @@ async function retryPops(
  * topic rejects stays pending in the copy.
  */
 async function deliverTimers(
-  { store }: ClusterContext,
+  { store }: MigrationContext,
   master: RemoteBroker,
   dueMs: number
 ): Promise<void> {

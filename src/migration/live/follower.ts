@@ -1,4 +1,4 @@
-import type { ClusterContext, LeaderTerm } from '../../broker/index.ts'
+import type { LeaderTerm, MigrationContext } from '../../broker/index.ts'
 import { endOfTick, pause, reasonOf } from '../../platform/index.ts'
 import { CLUSTER } from '../../store/index.ts'
 import { queuedSnapshot } from '../verify/side.ts'
@@ -43,7 +43,7 @@ interface Waiter {
 
 /** Replicates the log of a RocketMQ master during one leader term of this group. */
 export class Follower {
-  readonly #broker: ClusterContext
+  readonly #broker: MigrationContext
   readonly #term: LeaderTerm
   readonly #masters: Masters
   readonly #running: Promise<void>
@@ -64,7 +64,7 @@ export class Follower {
   problem: string | null = NOT_CONNECTED
 
   /** `earlier` resolves when the previous follower has stopped: both would end the same timers. */
-  constructor(broker: ClusterContext, masters: Masters, earlier: Promise<void>) {
+  constructor(broker: MigrationContext, masters: Masters, earlier: Promise<void>) {
     this.#broker = broker
     this.#term = broker.term
     this.#masters = masters

@@ -1,11 +1,11 @@
 import {
   type Caller,
-  type ClusterContext,
   type CopyStatus,
   type Handler,
   type LeaderTerm,
   type MemberQuery,
   type Migration,
+  type MigrationContext,
   type OpenMigration,
   rollbackOf,
   type StepResult,
@@ -56,7 +56,7 @@ const NOT_LEADER: StepResult = { refusal: 'notLeader', text: 'this broker does n
  * requests to the master.
  */
 class LiveMigration implements Migration {
-  readonly #broker: ClusterContext
+  readonly #broker: MigrationContext
   readonly #submit: Submit
   readonly #masters: Masters
   /** Null unless this node leads, and the group has not replaced the master. */
@@ -70,7 +70,7 @@ class LiveMigration implements Migration {
   #run: StepRun | null = null
   readonly #logRange: RecentLogRange
 
-  constructor(broker: ClusterContext, submit: Submit) {
+  constructor(broker: MigrationContext, submit: Submit) {
     this.#broker = broker
     this.#submit = submit
     this.#masters = new Masters(broker)

@@ -1,4 +1,4 @@
-import type { Caller, ClusterContext, Handler, Submit } from '../../broker/index.ts'
+import type { Caller, Handler, MigrationContext, Submit } from '../../broker/index.ts'
 import { getOrInsert, reasonOf } from '../../platform/index.ts'
 import {
   AccessField,
@@ -34,7 +34,7 @@ const SLOW_SEND_MS = 350
  * whitelisted clients, which may do everything. This member has authorized each request before.
  */
 export class MasterRelay {
-  readonly #broker: ClusterContext
+  readonly #broker: MigrationContext
   readonly #masters: Masters
   readonly #submit: Submit
   readonly #client: RemotingClient
@@ -50,7 +50,7 @@ export class MasterRelay {
   #isRolledBack = false
 
   /** `submit` queues a request until this group accepts writes. */
-  constructor(broker: ClusterContext, masters: Masters, submit: Submit) {
+  constructor(broker: MigrationContext, masters: Masters, submit: Submit) {
     this.#broker = broker
     this.#masters = masters
     this.#submit = submit

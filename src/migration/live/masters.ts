@@ -1,4 +1,4 @@
-import type { ClusterContext } from '../../broker/index.ts'
+import type { MigrationContext } from '../../broker/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import { assertLiveLayout } from '../layouts.ts'
 import { hasController, readReplicas } from './controller.ts'
@@ -6,7 +6,7 @@ import { LedgerMember, peersOf } from './links/ledgerMember.ts'
 import { BrokerRejection, RemoteBroker } from './remoteBroker.ts'
 import { changedSettings, REPLACED_ID } from './state.ts'
 
-type Dependencies = Pick<ClusterContext, 'config' | 'store' | 'client'>
+type Dependencies = Pick<MigrationContext, 'config' | 'store' | 'client'>
 
 /** The broker that was found to accept writes. */
 export interface Master {

@@ -1,11 +1,11 @@
-import type { ClusterContext } from '../../broker/index.ts'
+import type { MigrationContext } from '../../broker/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import { RequestCode, requestOf, signed } from '../../protocol/index.ts'
 import type { RemoteBroker } from './remoteBroker.ts'
 
 const UNREGISTER_MS = 3_000
 
-type Context = Pick<ClusterContext, 'logger' | 'config' | 'client'>
+type Context = Pick<MigrationContext, 'logger' | 'config' | 'client'>
 
 /** Re-registers a RocketMQ broker under another name, unless it already has that name. */
 export async function rename(

@@ -1,4 +1,4 @@
-import type { ClusterContext, LeaderTerm } from '../../broker/index.ts'
+import type { LeaderTerm, MigrationContext } from '../../broker/index.ts'
 import { forEachConcurrently, pause, reasonOf } from '../../platform/index.ts'
 import {
   parseHostText,
@@ -82,7 +82,7 @@ const CHANGED = [
  *   taken
  */
 export class Cutover {
-  readonly #broker: ClusterContext
+  readonly #broker: MigrationContext
   readonly #masters: Masters
   readonly #master: RemoteBroker
   readonly #follower: Follower
@@ -91,7 +91,7 @@ export class Cutover {
   readonly #run: StepRun
 
   constructor(
-    broker: ClusterContext,
+    broker: MigrationContext,
     o: { term: LeaderTerm; masters: Masters; follower: Follower; relay: MasterRelay; run: StepRun }
   ) {
     this.#run = o.run
@@ -274,7 +274,7 @@ export class Cutover {
 
 /** Returns those of RocketMQ's clients that are not registered with this member. */
 export function missingClients(
-  { producers, consumers }: ClusterContext,
+  { producers, consumers }: MigrationContext,
   clients: readonly SourceClient[]
 ): SourceClient[] {
   return clients.filter(
@@ -285,7 +285,7 @@ export function missingClients(
 /** Undoes a cutover that has failed: drops its half messages, and restores RocketMQ's settings. */
 export async function restoreSettings(
   term: LeaderTerm,
-  broker: ClusterContext,
+  broker: MigrationContext,
   masters: Masters,
   follower: Follower
 ): Promise<void> {
@@ -325,7 +325,7 @@ export async function restoreSettings(
  */
 export async function retire(
   term: LeaderTerm,
-  broker: ClusterContext,
+  broker: MigrationContext,
   masters: Masters
 ): Promise<void> {
   const changed = changedSettings(broker.store)

@@ -1,5 +1,5 @@
 /** The consumers that keep running through a rollback, and those that cannot. */
-import type { ClusterContext } from '../../broker/index.ts'
+import type { MigrationContext } from '../../broker/index.ts'
 import { forEachConcurrently, getOrInsert } from '../../platform/index.ts'
 import { LockBatchRequestBody, type MessageQueue, RequestCode } from '../../protocol/index.ts'
 import type { Master } from '../live/masters.ts'
@@ -17,7 +17,7 @@ export class RunningConsumersError extends Error {
 
 /** Throws RunningConsumersError with the members that must stop, and for how long. */
 export function assertConsumersContinue(
-  { consumers, config }: ClusterContext,
+  { consumers, config }: MigrationContext,
   { settings }: Master,
   hasLowerOffsets: (topic: string) => boolean
 ): void {
@@ -39,7 +39,7 @@ export function assertConsumersContinue(
 
 /** Resolves to the groups with a connected member of which RocketMQ has had no heartbeat. */
 export async function unknownGroups(
-  { consumers }: ClusterContext,
+  { consumers }: MigrationContext,
   master: RemoteBroker
 ): Promise<string[]> {
   const groups: string[] = []
@@ -52,7 +52,7 @@ export async function unknownGroups(
 
 /** Locks queues in RocketMQ for their owners, so that no other orderly consumer takes them. */
 export async function returnLocks(
-  { store, consumers, config }: ClusterContext,
+  { store, consumers, config }: MigrationContext,
   master: RemoteBroker
 ): Promise<void> {
   const { tables } = store

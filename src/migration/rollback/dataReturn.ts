@@ -1,4 +1,4 @@
-import type { ClusterContext } from '../../broker/index.ts'
+import type { MigrationContext } from '../../broker/index.ts'
 import { forEachConcurrently, getOrInsert } from '../../platform/index.ts'
 import {
   type Balance,
@@ -38,7 +38,7 @@ interface QueuePlan {
  * rounds: each sends what has changed since the one before. It is unusable after a failure.
  */
 export class DataReturn {
-  readonly #broker: ClusterContext
+  readonly #broker: MigrationContext
   readonly #context: ReturnContext
   readonly #original: SharedSettings
   readonly #settings: SettingsReturn
@@ -53,7 +53,7 @@ export class DataReturn {
 
   /** `original`: RocketMQ's settings before any change. */
   constructor(
-    broker: ClusterContext,
+    broker: MigrationContext,
     found: Master,
     cutover: CutoverRecord,
     original: SharedSettings
@@ -239,7 +239,7 @@ export class DataReturn {
 }
 
 /** Returns the store's state, with groups rewound to the first message that they have in flight. */
-function takeSnapshot({ store, config }: ClusterContext): Snapshot {
+function takeSnapshot({ store, config }: MigrationContext): Snapshot {
   const snapshot = storeSnapshot(store, config.settings.delayLevelsMs.length)
   const offsets = snapshot.offsets.map(own => ({
     ...own,

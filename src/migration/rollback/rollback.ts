@@ -10,7 +10,7 @@
  *   done: clients have had the time to refresh their routes
  */
 
-import { type ClusterContext, jobCount, type LeaderTerm, rollbackOf } from '../../broker/index.ts'
+import { jobCount, type LeaderTerm, type MigrationContext, rollbackOf } from '../../broker/index.ts'
 import { pause, reasonOf } from '../../platform/index.ts'
 import { REPLACED_SUFFIX, topicKindOf } from '../../protocol/index.ts'
 import { CLUSTER } from '../../store/index.ts'
@@ -65,7 +65,7 @@ class Interrupted {
 /** Rejects on any failure. `settleRollback` then undoes or completes it. */
 export async function rollBack(
   term: LeaderTerm,
-  broker: ClusterContext,
+  broker: MigrationContext,
   masters: Masters,
   progress: StepProgress,
   isForced: boolean
@@ -177,7 +177,10 @@ export async function rollBack(
 }
 
 /** Repeats a round, which resolves to its number of messages, until the next one will be short. */
-async function catchUp({ platform }: ClusterContext, round: () => Promise<number>): Promise<void> {
+async function catchUp(
+  { platform }: MigrationContext,
+  round: () => Promise<number>
+): Promise<void> {
   const { clock } = platform
   for (let [shortestMs, steady] = [Number.POSITIVE_INFINITY, 0]; ; ) {
     const beganMs = clock.monotonicMs()
@@ -239,7 +242,7 @@ function servingSettings(
 /** Puts RocketMQ's master in this leader's place in the routes, and releases the held requests. */
 async function switchOver(
   term: LeaderTerm,
-  broker: ClusterContext,
+  broker: MigrationContext,
   masters: Masters
 ): Promise<void> {
   const state = rollbackOf(broker.store)
@@ -264,7 +267,7 @@ async function switchOver(
 }
 
 /** Returns the group to service if its rollback has not sent everything. */
-export async function resumeService(term: LeaderTerm, { store }: ClusterContext): Promise<void> {
+export async function resumeService(term: LeaderTerm, { store }: MigrationContext): Promise<void> {
   if (rollbackOf(store)?.stage !== 'sending') return
   await term.execute(recordExposed(true), CLUSTER)
   await term.execute(recordRollback(null), CLUSTER)
@@ -273,7 +276,7 @@ export async function resumeService(term: LeaderTerm, { store }: ClusterContext)
 /** Completes a rollback that has sent everything, and undoes any other. */
 export async function settleRollback(
   term: LeaderTerm,
-  broker: ClusterContext,
+  broker: MigrationContext,
   masters: Masters
 ): Promise<void> {
   const { store, config } = broker
@@ -308,7 +311,11 @@ export async function settleRollback(
 }
 
 /** Gives RocketMQ's brokers the settings that the cutover has left. */
-async function hide(term: LeaderTerm, { store }: ClusterContext, masters: Masters): Promise<void> {
+async function hide(
+  term: LeaderTerm,
+  { store }: MigrationContext,
+  masters: Masters
+): Promise<void> {
   const cutover = cutoverOf(store)!
   await all(
     addressesOf(cutover).map(async address => {
@@ -330,7 +337,7 @@ async function hide(term: LeaderTerm, { store }: ClusterContext, masters: Master
 }
 
 /** Returns the message of a failed rollback, which says who serves the clients now. */
-export function failureText({ store }: ClusterContext, master: string, reason: string): string {
+export function failureText({ store }: MigrationContext, master: string, reason: string): string {
   const state = rollbackOf(store)
   if (state === null || state.stage === 'sending')
     return `the rollback to ${master} has failed, and this group still serves the clients: ${reason}`
@@ -350,7 +357,7 @@ function isRetired({ settings }: Master): boolean {
 }
 
 /** Throws if the rollback would lose or corrupt something. */
-function assertReturnable({ store }: ClusterContext): void {
+function assertReturnable({ store }: MigrationContext): void {
   const { tables } = store
   const special = [...tables.topics.values()]
     .filter(topic => !['ordinary', 'internal'].includes(topicKindOf(topic)))

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import type { ClusterContext } from '../../broker/index.ts'
+import type { MigrationContext } from '../../broker/index.ts'
 import { AclInfo, RequestCode, UserInfo } from '../../protocol/index.ts'
 import { hasUser, hasUsers, readUsers, rulesOf } from '../live/accounts.ts'
 import type { RemoteBroker } from '../live/remoteBroker.ts'
@@ -8,7 +8,7 @@ import type { RemoteBroker } from '../live/remoteBroker.ts'
  * Gives a broker with `authenticationEnabled` this group's users and policies, so that a revoked
  * account does not come back. RocketMQ does not replicate them to the other brokers of its group.
  */
-export async function returnUsers(context: ClusterContext, broker: RemoteBroker): Promise<void> {
+export async function returnUsers(context: MigrationContext, broker: RemoteBroker): Promise<void> {
   const settings = await broker.settings()
   if (!hasUsers(settings) || !context.config.values.authenticationEnabled) return
   const { auth, config } = context

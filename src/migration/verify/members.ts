@@ -1,6 +1,6 @@
 /** Extends a verification from the leader to the other members, any of which may be elected. */
 import { crc32 } from 'node:zlib'
-import type { ClusterContext, MemberQuery } from '../../broker/index.ts'
+import type { MemberQuery, MigrationContext } from '../../broker/index.ts'
 import { pause, reasonOf } from '../../platform/index.ts'
 import { type Difference, RequestCode, ResponseCode, requestOf } from '../../protocol/index.ts'
 import { compareAccess } from '../access/compareAccess.ts'
@@ -24,7 +24,7 @@ interface MemberState {
 
 /** Returns the body of the response to MIGRATION_COMPARE. */
 export async function describeCopy(
-  broker: ClusterContext,
+  broker: MigrationContext,
   masters: Masters,
   { index, topic, queueId = 0, offset = 0, count = 0 }: MemberQuery
 ): Promise<Buffer> {
@@ -51,7 +51,7 @@ export async function describeCopy(
 
 /** The leader's side. A member that cannot be read is left out, and the findings name it. */
 export class OtherMembers {
-  readonly #broker: ClusterContext
+  readonly #broker: MigrationContext
   readonly #findings: Findings
   readonly #progress: (text: string) => void
   readonly #states = new Map<string, MemberState>()
@@ -59,7 +59,7 @@ export class OtherMembers {
   #index = 0
 
   /** `progress` may throw to end the comparison. */
-  constructor(broker: ClusterContext, findings: Findings, progress: (text: string) => void) {
+  constructor(broker: MigrationContext, findings: Findings, progress: (text: string) => void) {
     this.#broker = broker
     this.#findings = findings
     this.#progress = progress

@@ -1,4 +1,4 @@
-import { type ClusterContext, ensureKeys } from '../../broker/index.ts'
+import { ensureKeys, type MigrationContext } from '../../broker/index.ts'
 import type { StepOptions } from '../../protocol/index.ts'
 import { compareAccess } from '../access/compareAccess.ts'
 import { compareAccounts } from '../live/accounts.ts'
@@ -18,7 +18,7 @@ export type StepProgress = (text: string, done?: number, total?: number) => void
  * does not depend on how the copy has read the master's log.
  */
 export async function verifyCopy(
-  broker: ClusterContext,
+  broker: MigrationContext,
   o: { master: RemoteBroker; follower: Follower; progress: StepProgress } & StepOptions
 ): Promise<Findings> {
   const { store, config, platform, address: target } = broker

@@ -1,7 +1,7 @@
-import type { ClusterContext } from '../../cluster/context.ts'
 import { missingGroups } from '../../cluster/registration/clusterGroups.ts'
 import { MetadataExchange, type Peer } from '../../features/clusterMetadata/exchange/index.ts'
 import { Placements } from '../../features/clusterMetadata/placements.ts'
+import type { MemberContext } from '../context.ts'
 
 /** The conditions that concern the other groups of the cluster. */
 export const clusterConditions = [
@@ -11,7 +11,7 @@ export const clusterConditions = [
     severity: 'critical',
     says: 'A broker group of the cluster is missing',
     ofGroup: true,
-    find: (broker: ClusterContext) => missingGroups(broker).join(', ') || null
+    find: (broker: MemberContext) => missingGroups(broker).join(', ') || null
   },
   {
     code: 'LMQ4060',
@@ -19,7 +19,7 @@ export const clusterConditions = [
     severity: 'critical',
     says: 'This new group serves no topics until it has the metadata of its cluster',
     ofGroup: true,
-    find({ term, clusterMetadata }: ClusterContext) {
+    find({ term, clusterMetadata }: MemberContext) {
       const exchange = term.find(MetadataExchange)
       // Another condition reports name servers that do not respond.
       return clusterMetadata.isJoining && exchange?.peers.size ? exchange.joinProblem : null
@@ -31,7 +31,7 @@ export const clusterConditions = [
     severity: 'warning',
     says: 'Changes of users and other metadata at another group do not reach this one',
     ofGroup: true,
-    find: (broker: ClusterContext) => byPeer(broker, peer => peer.obstacle)
+    find: (broker: MemberContext) => byPeer(broker, peer => peer.obstacle)
   },
   {
     code: 'LMQ4062',
@@ -39,7 +39,7 @@ export const clusterConditions = [
     severity: 'warning',
     says: 'Metadata of this group is missing or different at another',
     ofGroup: true,
-    find: (broker: ClusterContext) => byPeer(broker, peer => peer.differences)
+    find: (broker: MemberContext) => byPeer(broker, peer => peer.differences)
   },
   {
     code: 'LMQ4065',
@@ -47,11 +47,11 @@ export const clusterConditions = [
     severity: 'warning',
     says: 'A topic of this group is of another kind at another group',
     ofGroup: true,
-    find: ({ term }: ClusterContext) => term.find(Placements)?.differences().join(', ') || null
+    find: ({ term }: MemberContext) => term.find(Placements)?.differences().join(', ') || null
   }
 ] as const
 
-function byPeer({ term }: ClusterContext, textOf: (peer: Peer) => string): string | null {
+function byPeer({ term }: MemberContext, textOf: (peer: Peer) => string): string | null {
   const peers = [...(term.find(MetadataExchange)?.peers.values() ?? [])].filter(textOf)
   return peers.map(peer => `${peer.name} (${textOf(peer)})`).join(', ') || null
 }

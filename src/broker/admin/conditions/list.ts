@@ -2,10 +2,10 @@ import { bytesText } from '../../../platform/index.ts'
 import { quarantinedText } from '../../../protocol/index.ts'
 import type { MemberStatus } from '../../../raft/index.ts'
 import type { LossCause } from '../../../store/index.ts'
-import type { ClusterContext } from '../../cluster/context.ts'
 import { fullDiskText } from '../../core/fullDisk.ts'
 import { compactedBytesFree, compactedBytesMax } from '../../features/compaction/compaction.ts'
 import { topRetainedUsage, topSessionUsage } from '../../features/gateways/index.ts'
+import type { MemberContext } from '../context.ts'
 import { backupAgeMs } from './backups.ts'
 import {
   clientCertificates,
@@ -53,7 +53,7 @@ export interface Condition {
    * Returns the details if the condition is active on this broker ('' if there are none), or null
    * if it is not. It is called every few seconds, so it must only read state that is already known.
    */
-  find(broker: ClusterContext): string | null | Promise<string | null>
+  find(broker: MemberContext): string | null | Promise<string | null>
 }
 
 const HOUR_MS = 3_600_000
@@ -452,13 +452,13 @@ export const conditions: readonly Condition[] = [
 ]
 
 /** Returns this node's status in its group, or null if it belongs to none. */
-function ownStatus({ raft }: ClusterContext['store']): MemberStatus | null {
+function ownStatus({ raft }: MemberContext['store']): MemberStatus | null {
   const { members, selfId } = raft.status()
   return members.find(({ id }) => id === selfId) ?? null
 }
 
 /** Describes the group's losses if the last one is younger than `lossWarningHours`; else null. */
-function recentLosses({ store, config }: ClusterContext, cause: LossCause): string | null {
+function recentLosses({ store, config }: MemberContext, cause: LossCause): string | null {
   const lossStats = store.losses.of(cause)
   if (lossStats === null) return null
   const ageMs = Math.max(0, store.raft.timeMs() - lossStats.lastMs)

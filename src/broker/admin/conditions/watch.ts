@@ -1,5 +1,5 @@
 import { LogThrottle, PeriodicTask, reasonOf } from '../../../platform/index.ts'
-import type { ClusterContext } from '../../cluster/context.ts'
+import type { MemberContext } from '../context.ts'
 import { type Condition, conditions } from './list.ts'
 
 const PERIOD_MS = 10_000
@@ -13,7 +13,7 @@ export interface Finding {
 }
 
 /** Returns the conditions that are active on this broker. */
-export async function findings(broker: ClusterContext): Promise<Finding[]> {
+export async function findings(broker: MemberContext): Promise<Finding[]> {
   const found: Finding[] = []
   for (const condition of conditions) {
     const details = await condition.find(broker)
@@ -24,12 +24,12 @@ export async function findings(broker: ClusterContext): Promise<Finding[]> {
 
 /** Logs a condition when it becomes active, every hour while it is, and when it clears. */
 export class ConditionLog {
-  readonly #broker: ClusterContext
+  readonly #broker: MemberContext
   readonly #poll: PeriodicTask
   readonly #throttle: LogThrottle
   #active: readonly Condition[] = []
 
-  constructor(broker: ClusterContext) {
+  constructor(broker: MemberContext) {
     this.#broker = broker
     this.#poll = new PeriodicTask(broker.platform.clock, () => this.#check())
     this.#throttle = new LogThrottle(broker.platform.clock, REPEAT_MS)

@@ -1,11 +1,11 @@
 import { LOSS_CAUSES, type LossCause } from '../../../store/index.ts'
-import type { ClusterContext } from '../../cluster/context.ts'
 import type { MetricFamilies } from '../../core/families.ts'
 import { backupAgeMs, conditions, findings } from '../conditions/index.ts'
+import type { MemberContext } from '../context.ts'
 
 /** Adds the health conditions. The alert `LedgerMQCondition` fires for each active one. */
 export async function conditionMetrics(
-  broker: ClusterContext,
+  broker: MemberContext,
   families: MetricFamilies
 ): Promise<void> {
   const found = new Set((await findings(broker)).map(({ condition }) => condition))
@@ -31,7 +31,7 @@ export async function conditionMetrics(
 }
 
 /** Adds the group's lost messages. All members report the same values, even after a restart. */
-export function lossMetrics({ store }: ClusterContext, families: MetricFamilies): void {
+export function lossMetrics({ store }: MemberContext, families: MetricFamilies): void {
   const total = (cause: LossCause): number => store.losses.of(cause)?.total ?? 0
   families.counter(
     'ledgermq_messages_deleted_early_total',

@@ -5,7 +5,6 @@ import {
   response,
   responseTo
 } from '../../../protocol/index.ts'
-import type { ClusterContext } from '../../cluster/context.ts'
 import {
   ConfigFileError,
   ConfigForbiddenError,
@@ -17,9 +16,10 @@ import {
 } from '../../config/index.ts'
 import type { Handlers } from '../../core/handler.ts'
 import { rejectionUnlessSuper } from '../../features/accounts/auth/index.ts'
+import type { MemberContext } from '../context.ts'
 import { invalidParameter, success } from './rejections.ts'
 
-export const settingsAdminHandlers: Handlers<ClusterContext> = {
+export const settingsAdminHandlers: Handlers<MemberContext> = {
   /** Settings of this node, with its current role and id. */
   GET_BROKER_CONFIG(request, _caller, broker) {
     const { counter, timestampMs } = broker.config.version
@@ -90,7 +90,7 @@ function describeUnapplied(update: ConfigUpdate, isPersisted: boolean): string |
   return left.length === 0 ? null : left.join('\n')
 }
 
-function logUpdate(broker: ClusterContext, update: ConfigUpdate, by: string): void {
+function logUpdate(broker: MemberContext, update: ConfigUpdate, by: string): void {
   const { file } = broker.config
   broker.logger.info(
     file === null ? 'Configuration changed until the next start' : 'Configuration changed',

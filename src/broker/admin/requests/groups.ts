@@ -18,6 +18,7 @@ import { CLUSTER, type GroupSettings, mandatory, POP_MESSAGES_MAX } from '../../
 import type { Caller, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { rejectionUnlessSuper } from '../../features/accounts/auth/index.ts'
+import { removeBans, setBan } from '../../features/clusterMetadata/forbiddenReads.ts'
 import {
   type Commit,
   canonicalJson,
@@ -145,7 +146,7 @@ export const groupAdminHandlers: Handlers<AdminContext> = {
         return response(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group ${group} does not exist`)
       if (broker.topics.find(topic) === undefined)
         return response(ResponseCode.TOPIC_NOT_EXIST, `Topic ${topic} does not exist`)
-      await broker.forbidden.set(broker.term, group, topic, !readable)
+      await setBan(broker, broker.term, { group, topic }, !readable)
       broker.logger.info('Read permission of a group changed', {
         group,
         topic,
@@ -219,7 +220,7 @@ export async function removeGroup(
     commit => deleteGroup({ term, commit, by: caller.address }, group, cleanRequested, broker),
     mandatory(caller)
   )
-  await broker.forbidden.remove(term, { group })
+  await removeBans(broker, term, { group })
 }
 
 async function deleteGroup(

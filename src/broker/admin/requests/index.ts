@@ -1,4 +1,5 @@
 import type { Handlers } from '../../core/handler.ts'
+import { banKind } from '../../features/clusterMetadata/forbiddenReads.ts'
 import type { MetadataKind } from '../../features/clusterMetadata/index.ts'
 import type { AdminContext } from '../context.ts'
 import { accessAdminHandlers, accountKinds, checkAccess } from './access.ts'
@@ -42,5 +43,5 @@ export const adminHandlers: Handlers<AdminContext> = {
 
 /** Returns the kinds of cluster metadata that these requests change. */
 export function adminMetadata(broker: AdminContext): MetadataKind[] {
-  return [...authKinds(broker), ...accountKinds(broker), groupKind(broker), broker.forbidden.kind]
+  return [...authKinds(broker), ...accountKinds(broker), groupKind(broker), banKind(broker.store)]
 }

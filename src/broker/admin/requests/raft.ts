@@ -8,11 +8,11 @@ import {
   SLAVE_PRIORITY
 } from '../../../protocol/index.ts'
 import type { LostRange, MemberStatus, MembershipChange } from '../../../raft/index.ts'
-import type { ClusterContext } from '../../cluster/context.ts'
 import { hashReport } from '../../cluster/stateComparison.ts'
 import type { Handlers } from '../../core/handler.ts'
 import { rejectionUnlessSuper } from '../../features/accounts/auth/index.ts'
 import { recordBackup } from '../conditions/index.ts'
+import type { MemberContext } from '../context.ts'
 import { writeOff } from '../writeOff.ts'
 import { invalidParameter, success, systemError } from './rejections.ts'
 
@@ -93,7 +93,7 @@ const NO_MIGRATION =
 /** Returns a handler that starts a step of a live migration, by default the one in the request. */
 async function migrationStep(
   request: RequestOf<'RAFT_TAKE_OVER' | 'MIGRATION_STEP'>,
-  { migration, store }: ClusterContext,
+  { migration, store }: MemberContext,
   fixedStep?: 'cutover'
 ): Promise<RemotingCommand> {
   const { leaderId } = store.raft
@@ -111,7 +111,7 @@ async function migrationStep(
   return raftResponse({ ...(await migration.limitRate(Number(rateLimit))), leaderId })
 }
 
-export const raftAdminHandlers: Handlers<ClusterContext> = {
+export const raftAdminHandlers: Handlers<MemberContext> = {
   RAFT_STATUS(request, _caller, broker) {
     const status = broker.store.raft.status()
     const members = status.members.map(memberInfo)

@@ -5,8 +5,8 @@ import {
   responseTo
 } from '../../../protocol/index.ts'
 import type { FollowerProgress } from '../../../raft/index.ts'
-import type { ClusterContext } from '../../cluster/context.ts'
 import type { Handlers } from '../../core/handler.ts'
+import type { MemberContext } from '../context.ts'
 
 /**
  * Handlers that show the Raft group to tools of RocketMQ 5: the leader as master, followers as
@@ -36,7 +36,7 @@ function connectionOf(
   }
 }
 
-export const replicationAdminHandlers: Handlers<ClusterContext> = {
+export const replicationAdminHandlers: Handlers<MemberContext> = {
   async GET_BROKER_HA_STATUS(request, _caller, { store, config, migration }) {
     const copy = await migration?.status()
     if (copy) {

@@ -22,6 +22,7 @@ import { CLUSTER, isStatic, mandatory, type StaticTopic } from '../../../store/i
 import type { Caller, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { StatName } from '../../core/stats/index.ts'
+import { removeBans } from '../../features/clusterMetadata/forbiddenReads.ts'
 import { Placements } from '../../features/clusterMetadata/placements.ts'
 import { otherPlacements } from '../../features/clusterMetadata/storedPlacements.ts'
 import { ownerOfGroupName } from '../../features/failed/retryNames.ts'
@@ -91,7 +92,7 @@ export async function removeTopic(
   await deleteRetained(term, topic, broker)
   broker.resets.remove(term, { topic })
   await removeDeliveryRecords(term, broker.store, { topic })
-  if (otherPlacements(broker, topic).size === 0) await broker.forbidden.remove(term, { topic })
+  if (otherPlacements(broker, topic).size === 0) await removeBans(broker, term, { topic })
   await removePreSubscriptions(term, broker.store, awaited => awaited === topic)
   if (broker.config.values.autoDeleteUnusedStats) broker.stats.removeTopic(topic)
   if (changed) broker.logger.info('Topic deleted', { topic, by: caller.address })

@@ -21,17 +21,24 @@ import {
 } from '../../../remoting/index.ts'
 import { APPEND_TIMEOUT_MS_MAX, QuotaUsage } from '../../../store/index.ts'
 import { respondTo, shareOwnerOf } from '../../core/caller.ts'
-import type { CoreContext } from '../../core/context.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import { isNotLeaderResponse, wrapForwarded } from '../../core/members/mark.ts'
-import { isWritableElsewhere } from '../../features/clusterMetadata/storedPlacements.ts'
+import type { MetadataContext } from '../../metadata/context.ts'
 import { offsetWithoutLeader } from '../../metadata/offsets/index.ts'
 import type { MemberAdmission } from '../admission.ts'
 
 type Needs = Pick<
-  CoreContext,
-  'platform' | 'logger' | 'config' | 'store' | 'members' | 'limits' | 'server' | 'consumeHooks'
+  MetadataContext,
+  | 'topics'
+  | 'platform'
+  | 'logger'
+  | 'config'
+  | 'store'
+  | 'members'
+  | 'limits'
+  | 'server'
+  | 'consumeHooks'
 > & { readonly admission: MemberAdmission }
 
 /** Interval for retrying held requests, in ms. A role change retries immediately. */
@@ -326,7 +333,9 @@ export class Forwarder {
     if (this.#trackLeader() < this.#broker.config.values.forwardHoldMillis) return false
     if (!handler.countsAsInput || isOneway(request)) return false
     const topic = request.extFields?.[request.code === RequestCode.SEND_MESSAGE ? 'topic' : 'b']
-    return topic !== undefined && isWritableElsewhere(this.#broker, topic)
+    return (
+      topic !== undefined && this.#broker.topics.placements?.isWritableElsewhere(topic) === true
+    )
   }
 
   #hold(item: ForwardedRequest): void {

@@ -24,7 +24,7 @@ import type { Feature } from '../../core/feature.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { ClusterContext } from '../context.ts'
 import { GROUP_LOGS, leapOverFormerLog } from './formerLogs.ts'
-import { otherGroups, ownRecord, recordedGroups, STORED_GROUPS } from './storedGroups.ts'
+import { isJoining, otherGroups, ownRecord, recordedGroups, STORED_GROUPS } from './storedGroups.ts'
 
 /** Interval at which a leader compares its records with each name server, ms. */
 const SYNC_MS = 5_000
@@ -48,7 +48,7 @@ export interface GroupListing {
 type OnListed = (term: LeaderTerm, listing: GroupListing) => void
 
 /** Keeps the records of the cluster's broker groups (src/protocol/groupRecords.ts) in the log. */
-export function clusterGroups(broker: ClusterContext, onListed: OnListed): Feature {
+export function clusterGroups(broker: ClusterContext, onListed: OnListed = () => {}): Feature {
   const sync = (address: string): void => void broker.term.find(GroupSync)?.sync(address)
   broker.registration.onRegistered = sync
   broker.registration.peersAt = address => broker.term.find(GroupSync)?.peersAt(address) ?? []
@@ -114,20 +114,20 @@ export async function queryNameServers(
   broker: ClusterContext,
   term: LeaderTerm
 ): Promise<GroupListing[]> {
-  const { isJoining } = broker.clusterMetadata
+  const isNew = isJoining(broker.store)
   const listings: GroupListing[] = []
   const queries = broker.config.settings.nameServers.map(async address => {
-    listings.push(await queryGroups(broker, address, isJoining))
+    listings.push(await queryGroups(broker, address, isNew))
   })
   if (queries.length > 0) await Promise.any(queries).catch(() => queries[0])
   await settlesWithin(broker.platform.clock, NAME_SERVERS_WAIT_MS, Promise.allSettled(queries))
-  if (isJoining) await term.get(GroupSync).checkName(listings)
+  if (isNew) await term.get(GroupSync).checkName(listings)
   return listings
 }
 
 /** Returns whether this new group cannot know yet whether clients have offsets of a former one. */
-export function awaitsNameCheck({ term, clusterMetadata }: ClusterContext): boolean {
-  return clusterMetadata.isJoining && term.find(GroupSync)?.isNameChecked === false
+export function awaitsNameCheck({ term, store }: ClusterContext): boolean {
+  return isJoining(store) && term.find(GroupSync)?.isNameChecked === false
 }
 
 interface NameServerState {

@@ -34,13 +34,13 @@ const LOST_MS = 5_000
  * (`stateVersion`), so that a deposed leader that resumes cannot reclaim id 0.
  */
 export class Registration {
+  readonly requests: RegistrationRequests
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #config: LiveConfig
   readonly #store: Store
   readonly #term: () => LeaderTerm
   readonly #isMember: () => boolean
-  readonly #requests: RegistrationRequests
   readonly #host: NameServerHost
   #nameServers: NameServerLink[]
   #timer: Timer | null = null
@@ -73,23 +73,21 @@ export class Registration {
     brokerId: () => number
     /** Whether this node is a voter of its group. Others are in no route. */
     isMember: () => boolean
-    /** See `RestoredStore.isProvisional`. */
-    isProvisional: () => boolean
   }) {
     this.#clock = o.clock
     this.#logger = o.logger
     this.#config = o.config
     this.#store = o.store
     this.#term = o.term
-    this.#isMember = () => this.#rejectedFor === null && !this.#requests.cedes && o.isMember()
+    this.#isMember = () => this.#rejectedFor === null && !this.requests.cedes && o.isMember()
     const startedMs = o.clock.monotonicMs()
     const uptimeMs = (): number => Math.floor(o.clock.monotonicMs() - startedMs)
-    this.#requests = new RegistrationRequests({ ...o, uptimeMs })
+    this.requests = new RegistrationRequests({ ...o, uptimeMs })
     this.#host = {
       clock: o.clock,
       logger: o.logger,
       client: o.client,
-      requests: this.#requests,
+      requests: this.requests,
       timeoutMs: () => o.config.settings.registerTimeoutMs,
       isMember: this.#isMember,
       onRegistered: address => this.onRegistered(address),
@@ -174,7 +172,7 @@ export class Registration {
   #checkListed(): void {
     const { raft } = this.#store
     const isLeaderUnlisted = raft.leaderUnlisted
-    if ((isLeaderUnlisted || this.#requests.isReadFollower) && this.#isMember())
+    if ((isLeaderUnlisted || this.requests.isReadFollower) && this.#isMember())
       for (const nameServer of this.#nameServers)
         if (nameServer.lists(REREGISTER_MS) === false) nameServer.register()
     const freshMs = isLeaderUnlisted ? LOST_MS : Number.POSITIVE_INFINITY
@@ -184,7 +182,7 @@ export class Registration {
 
   /** Registers after a change of leader or topics: the responses show who missed it (R-E17). */
   #checkLeader(): void {
-    const { knownLeader: leader, isReadFollower } = this.#requests
+    const { knownLeader: leader, isReadFollower } = this.requests
     const state = leader === null ? '' : `${leader.term} ${leader.topicChanges} ${isReadFollower}`
     if (state === this.#leaderState) return
     this.#leaderState = state
@@ -212,15 +210,15 @@ export class Registration {
    * address while that load balancer is known to route elsewhere.
    */
   advertiseLeaderAddress(advertises: boolean): void {
-    if (this.#requests.advertisesLeaderAddress === advertises) return
-    this.#requests.advertisesLeaderAddress = advertises
+    if (this.requests.advertisesLeaderAddress === advertises) return
+    this.requests.advertisesLeaderAddress = advertises
     this.registerNow()
   }
 
   /** Registers the whole table soon: topics were deleted, or permissions changed. */
   tableChanged(): void {
-    if (!this.#running || this.#requests.leaderTerm === null) return
-    const tableMs = this.#requests.tableBytes / TABLE_BYTES_PER_MS
+    if (!this.#running || this.requests.leaderTerm === null) return
+    const tableMs = this.requests.tableBytes / TABLE_BYTES_PER_MS
     this.#debounce ??= this.#clock.after(Math.max(DEBOUNCE_MS, tableMs), () => {
       this.#debounce = null
       this.registerNow()
@@ -234,19 +232,19 @@ export class Registration {
    */
   async topicsChanged(names: readonly string[]): Promise<void> {
     // A deposed leader leaves it to the next one, whose first registration has all topics.
-    if (!this.#running || this.#requests.leaderTerm === null || !this.#isMember()) return
+    if (!this.#running || this.requests.leaderTerm === null || !this.#isMember()) return
     await Promise.all(this.#nameServers.map(nameServer => nameServer.registerTopics(names)))
   }
 
   /** Like `topicsChanged`, for an ordered topic whose queues have changed at another group. */
   placementChanged(topic: string): Promise<void> {
-    this.#requests.placementChanges += 1
+    this.requests.placementChanges += 1
     return this.topicsChanged([topic])
   }
 
   /** Returns a topic's permissions as routes show them. */
   permOf(topic: TopicSettings): number {
-    return this.#requests.permOf(topic)
+    return this.requests.permOf(topic)
   }
 
   /**
@@ -256,7 +254,7 @@ export class Registration {
    */
   async cede(): Promise<void> {
     for (const cedes of [false, true]) {
-      this.#requests.cedes = cedes
+      this.requests.cedes = cedes
       await Promise.all(this.#nameServers.map(nameServer => nameServer.registerAndWait()))
     }
   }

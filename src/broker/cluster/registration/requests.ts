@@ -28,10 +28,8 @@ import {
 import { type Store, TOPIC_NAME_BYTES_MAX, type TopicSettings } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { isJoining } from '../../features/clusterMetadata/index.ts'
-import { otherQueuesOf } from '../../features/clusterMetadata/storedPlacements.ts'
 import type { KnownLeader } from './leaderRelay.ts'
-import { otherGroups, STORED_GROUPS } from './storedGroups.ts'
+import { isJoining, otherGroups, STORED_GROUPS } from './storedGroups.ts'
 
 const LEADER_ID = 0
 /**
@@ -74,10 +72,13 @@ export class RegistrationRequests {
     TopicSettings,
     { perm: number; others: string | undefined; text: string }
   >()
-  readonly #isProvisional: () => boolean
   readonly #uptimeMs: (() => number) | undefined
   /** See `Registration.advertiseLeaderAddress`. */
   advertisesLeaderAddress: boolean = true
+  /** Returns whether this log must still yield to a live group of its name. */
+  isProvisional: () => boolean = () => false
+  /** Returns `OTHER_QUEUES`; undefined unless the topic is ordered, and other groups have it too. */
+  otherQueuesOf: (topic: TopicSettings) => string | undefined = () => undefined
   /** See `Registration.cede`. */
   cedes: boolean = false
   /** Counts the changes of `OTHER_QUEUES`, which the version of the topics does not show. */
@@ -93,11 +94,9 @@ export class RegistrationRequests {
     term: () => LeaderTerm
     address: string
     brokerId: () => number
-    isProvisional?: () => boolean
     uptimeMs?: () => number
   }) {
     this.#uptimeMs = o.uptimeMs
-    this.#isProvisional = o.isProvisional ?? (() => false)
     this.#config = o.config
     this.#store = o.store
     this.#term = o.term
@@ -135,7 +134,7 @@ export class RegistrationRequests {
       return { command: this.#register(brokerId, body, false, fields), brokerId, term, topics: 0 }
     }
     // A restored log is many terms ahead, and must not displace the leader of a live group.
-    const claimed = this.#isProvisional() ? 1 : term
+    const claimed = this.isProvisional() ? 1 : term
     const { body, compressed, topics } = this.#table(this.cedes ? 0 : claimed)
     const fields = {
       peers: [this.#config.settings.brokerName, ...peers].join(';'),
@@ -148,7 +147,7 @@ export class RegistrationRequests {
   get knownLeader(): KnownLeader | null {
     const { term, role, membership, leaderId, members } = this.#store.raft.status()
     const leader = members.find(({ id }) => id === leaderId)
-    if (role !== 'follower' || membership !== 'voter' || this.#isProvisional()) return null
+    if (role !== 'follower' || membership !== 'voter' || this.isProvisional()) return null
     if (leader?.connected !== true || leader.brokerAddress === '') return null
     return {
       term,
@@ -266,7 +265,7 @@ export class RegistrationRequests {
     const queues = { brokerName, perm, readQueueNums, writeQueueNums, topicSysFlag }
     const body = TopicRouteData.encode(TopicRouteData.of({ queueDatas: [queues] }))
     const topicChanges = this.#topicChanges
-    const otherQueues = otherQueuesOf({ store: this.#store, config: this.#config }, topic)
+    const otherQueues = this.otherQueuesOf(topic)
     return signed(
       requestOf(
         RequestCode.REGISTER_TOPIC_IN_NAMESRV,
@@ -319,14 +318,13 @@ export class RegistrationRequests {
     topics: readonly TopicSettings[],
     topicQueueMappingInfoMap: Map<string, TopicQueueMappingInfo>
   ): Buffer {
-    const broker = { store: this.#store, config: this.#config }
     const topicConfigTable = new Map(
       topics.map(topic => [
         topic.topicName,
         {
           ...topic,
           attributes: new Map(
-            this.oldNameServers.size > 0 ? [] : routeAttributes(topic, otherQueuesOf(broker, topic))
+            this.oldNameServers.size > 0 ? [] : routeAttributes(topic, this.otherQueuesOf(topic))
           ),
           perm: this.permOf(topic)
         }
@@ -370,7 +368,7 @@ export class RegistrationRequests {
   #textOf(topic: TopicSettings): string {
     const perm = this.permOf(topic)
     const known = this.#texts.get(topic)
-    const others = otherQueuesOf({ store: this.#store, config: this.#config }, topic)
+    const others = this.otherQueuesOf(topic)
     if (known?.perm === perm && known.others === others) return known.text
     const attributes = new Map([
       ...Object.entries(topic.attributes ?? {}),

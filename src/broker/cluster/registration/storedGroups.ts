@@ -1,9 +1,16 @@
 import { compareText, type GroupRecord } from '../../../protocol/index.ts'
-import { jsonValues, ValueMap } from '../../../store/index.ts'
+import { FLAG_VALUES, jsonValues, type Store, ValueMap } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 
 /** The records of broker groups in this group's log, by broker name. */
 export const STORED_GROUPS = new ValueMap('brokerGroups', jsonValues<GroupRecord>())
+
+/** Has the key '' while the group is new, and has not compared itself with its cluster yet. */
+export const JOINING = new ValueMap('metadataJoining', FLAG_VALUES)
+
+export function isJoining({ tables }: Pick<Store, 'tables'>): boolean {
+  return JOINING.has(tables, '')
+}
 
 /** Returns the records of this broker's cluster; none before its own group has joined. */
 export function recordedGroups({

@@ -21,10 +21,12 @@ import type { Handlers } from '../../core/handler.ts'
 // Imported from its file: that folder's index.ts exports handlers, which need the context.
 import { consumerIds } from '../../metadata/clients/consumerIds.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
-import { type MetadataKind, valueKind } from '../clusterMetadata/index.ts'
+import { type ClusterMetadata, type MetadataKind, valueKind } from '../clusterMetadata/index.ts'
 import { hasForeignPullers } from '../workers/pullers.ts'
 import { assign } from './allocate.ts'
 import { SubscribeRoutes } from './routes.ts'
+
+type Context = MetadataContext & { readonly clusterMetadata: ClusterMetadata }
 
 /** Maximum number of topic and group pairs with their own mode. */
 const modesMax = 100_000
@@ -38,7 +40,7 @@ export function requestModeKind({ store }: MetadataContext): MetadataKind {
  * Handlers of 400 to 402: how the clients of a group read a topic, and which queues each of them
  * gets (RocketMQ's `QueryAssignmentProcessor`).
  */
-export function assignmentHandlers(broker: MetadataContext): Handlers<MetadataContext> {
+export function assignmentHandlers(broker: MetadataContext): Handlers<Context> {
   const routes = new SubscribeRoutes(broker)
   return { ...queryAssignment(routes), ...setMessageRequestMode, ...allRequestModes }
 }
@@ -137,7 +139,7 @@ export function readsByPop(broker: MetadataContext, topic: string, group: string
  * SET_MESSAGE_REQUEST_MODE (401), used by `mqadmin setConsumeMode`. The mode is in the log, so that
  * all members respond to 400 identically.
  */
-const setMessageRequestMode: Handlers<MetadataContext> = {
+const setMessageRequestMode: Handlers<Context> = {
   async SET_MESSAGE_REQUEST_MODE(request, _caller, broker) {
     const { topic, consumerGroup, mode, popShareQueueNum } = request.decodeBody()
     if (topic.startsWith(RETRY_PREFIX))

@@ -5,14 +5,8 @@ import {
   type Platform
 } from '../../../platform/index.ts'
 import { isNewerRecord, isValidVersion, nextVersion } from '../../../protocol/index.ts'
-import {
-  CLUSTER,
-  FLAG_VALUES,
-  NUMBER_VALUES,
-  type Payer,
-  type Store,
-  ValueMap
-} from '../../../store/index.ts'
+import { CLUSTER, NUMBER_VALUES, type Payer, type Store, ValueMap } from '../../../store/index.ts'
+import { isJoining } from '../../cluster/registration/storedGroups.ts'
 import type { LiveConfig } from '../../config/index.ts'
 import type { Gate } from '../../core/access.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
@@ -58,8 +52,6 @@ export interface MetadataPeers {
 
 type Change = (old: string | null) => string | null | undefined
 
-/** Has the key '' while a new group has not taken over the metadata of its cluster. */
-export const JOINING = new ValueMap('metadataJoining', FLAG_VALUES)
 /** The highest version of a dropped tombstone, by kind. */
 const HORIZONS = new ValueMap('metadataHorizons', NUMBER_VALUES)
 const UNVERSIONED: RecordVersion = { version: 0, origin: '' }
@@ -86,11 +78,6 @@ function versionsOf(kind: string): ValueMap<RecordVersion & { readonly isDeleted
 
 export function isNewer(record: RecordVersion, known: RecordVersion | undefined): boolean {
   return isNewerRecord(record, known, ({ origin }) => origin)
-}
-
-/** Returns whether the group is new, and has not taken over the metadata of its cluster yet. */
-export function isJoining({ tables }: Pick<Store, 'tables'>): boolean {
-  return JOINING.has(tables, '')
 }
 
 /** Returns whether a new group must wait for another one, which may have revoked its accounts. */

@@ -1,10 +1,14 @@
 export {
   ClusterMetadata,
   hasAccounts,
-  isJoining,
   isNewer,
-  JOINING,
   type MetadataPeers,
   type MetadataRecord
 } from './clusterMetadata.ts'
-export { type Commit, canonicalJson, type MetadataKind, valueKind } from './kind.ts'
+export {
+  type Commit,
+  canonicalJson,
+  type MetadataKind,
+  type SharesMetadata,
+  valueKind
+} from './kind.ts'

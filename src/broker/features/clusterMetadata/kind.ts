@@ -26,6 +26,11 @@ export interface MetadataKind {
   write(key: string, value: string | null, commit: Commit, term: LeaderTerm): Promise<void>
 }
 
+/** A feature whose values all groups of the cluster share. */
+export interface SharesMetadata {
+  readonly metadata?: readonly MetadataKind[]
+}
+
 /** Returns the kind whose values are the encoded texts of a map. */
 export function valueKind<Value>(name: string, store: Store, map: ValueMap<Value>): MetadataKind {
   return {

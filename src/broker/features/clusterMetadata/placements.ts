@@ -23,7 +23,6 @@ import {
   topicTypeOf
 } from '../../../protocol/index.ts'
 import { CLUSTER, type TopicSettings } from '../../../store/index.ts'
-import type { ClusterContext } from '../../cluster/context.ts'
 import {
   awaitsNameCheck,
   type GroupListing,
@@ -42,18 +41,21 @@ import { ADDED_TOPICS } from '../../metadata/groups/index.ts'
 import { PlacementError } from '../../metadata/topics/index.ts'
 import { storedMessages } from '../drain/step.ts'
 import type { ForwardingContext } from '../forwarding/context.ts'
-import { hasAccounts, type MetadataKind, valueKind } from './index.ts'
+import type { ExchangeContext } from './context.ts'
+import { hasAccounts, type MetadataKind, type SharesMetadata, valueKind } from './index.ts'
 import {
   COMPARED_POSITION,
   DELETIONS,
+  isWritableElsewhere,
   otherPlacements,
+  otherQueuesOf,
   PLACEMENTS,
   type Placement,
   parsePlacementKey,
   placementKey
 } from './storedPlacements.ts'
 
-type Needs = ClusterContext & Pick<ForwardingContext, 'sendHolds'>
+type Needs = ExchangeContext & Pick<ForwardingContext, 'sendHolds'>
 
 const PLACEMENT = 'placement'
 const DELETION = 'topicDeletion'
@@ -71,7 +73,7 @@ const REPORTED_TOPICS_MAX = 10
 /** Deletes a topic with all that belongs to it. `by` names the cause in the log. */
 type RemoveTopic = (term: LeaderTerm, topic: string, by: string) => Promise<void>
 
-export function topicPlacements(broker: Needs, remove: RemoveTopic): Feature {
+export function topicPlacements(broker: Needs, remove: RemoveTopic): Feature & SharesMetadata {
   const observed = (kind: MetadataKind): MetadataKind => ({
     ...kind,
     async write(key, value, commit, term) {
@@ -79,7 +81,13 @@ export function topicPlacements(broker: Needs, remove: RemoveTopic): Feature {
       await term.find(Placements)?.changed(key)
     }
   })
-  const { store } = broker
+  const { store, topics, registration } = broker
+  topics.placements = {
+    admit: (term, settings) => term.get(Placements).admit(settings, true),
+    record: (term, topic) => term.get(Placements).record(topic),
+    isWritableElsewhere: topic => isWritableElsewhere(broker, topic)
+  }
+  registration.requests.otherQueuesOf = topic => otherQueuesOf(broker, topic)
   return {
     metadata: [
       observed({ ...valueKind(PLACEMENT, store, PLACEMENTS), isDerived: true }),

@@ -1,15 +1,14 @@
 import type { RemotingCommand } from '../../../protocol/index.ts'
 import type { RaftStatus } from '../../../raft/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
-import type { WritableStore } from '../../../store/index.ts'
 import type { PullHolds } from '../../consume/pull/index.ts'
 import type { AdmissionRule } from '../../core/admission.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
-import type { Migration, MigrationHost, OpenMigration } from './migration.ts'
+import type { Migration, MigrationContext, OpenMigration } from './migration.ts'
 import { isCopying, ROLLED_BACK, type RollbackStage, rollbackStage } from './migrationState.ts'
 
-type Needs = MigrationHost & { readonly store: WritableStore; readonly holds: PullHolds }
+type Needs = MigrationContext & { readonly holds: PullHolds }
 
 /**
  * Leaves the clients to a RocketMQ master while this group copies it, and again after a rollback

@@ -2,6 +2,7 @@ import type { RemotingCommand } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
 import type { ClusterContext } from '../../cluster/context.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
+import type { SecurityContext } from '../accounts/context.ts'
 import type { CopiedMaster } from './copiedMaster.ts'
 
 /** Serves the clients while this group copies a RocketMQ master. `src/migration` implements it. */
@@ -23,6 +24,7 @@ export interface Migration extends CopiedMaster {
 /** Holds a request until this group accepts writes. */
 export type Submit = (handler: Handler, request: RemotingCommand, caller: Caller) => void
 
-export type MigrationHost = ClusterContext
+/** The broker as a migration sees it, which copies accounts too. */
+export type MigrationContext = ClusterContext & SecurityContext
 
-export type OpenMigration = (broker: MigrationHost, submit: Submit) => Migration
+export type OpenMigration = (broker: MigrationContext, submit: Submit) => Migration

@@ -1,4 +1,5 @@
 import type { Feature } from '../../core/feature.ts'
+import type { SharesMetadata } from '../clusterMetadata/index.ts'
 import { metered } from './metered.ts'
 import { quotaMetrics } from './metrics.ts'
 import { type QuotaContext, Quotas } from './quotas.ts'
@@ -7,7 +8,7 @@ import { quotaAdminHandlers } from './requests.ts'
 export { Quotas }
 
 /** The quotas of accounts. The broker's `quotas` enforces them for sends and reads. */
-export function quotas(broker: QuotaContext): Feature<QuotaContext> {
+export function quotas(broker: QuotaContext): Feature<QuotaContext> & SharesMetadata {
   const { quotas } = broker
   return {
     handlers: () => quotaAdminHandlers,

@@ -89,6 +89,7 @@ export class Sites {
     this.#poll = new PeriodicTask(broker.platform.clock, () => this.#pollSites())
     this.#file = file
     this.#restart = restart
+    broker.registration.requests.isProvisional = () => this.restored.isProvisional
     file.onChange = () => broker.admission.update()
     this.admission = [
       this.restored.outdatedUsers,

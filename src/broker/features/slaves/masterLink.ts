@@ -17,21 +17,12 @@ import {
 import type { RaftStatus } from '../../../raft/index.ts'
 import type { ClusterContext } from '../../cluster/context.ts'
 
-export type SlaveHost = Pick<
-  ClusterContext,
-  | 'platform'
-  | 'logger'
-  | 'config'
-  | 'store'
-  | 'client'
-  | 'registration'
-  | 'address'
-  | 'lacksMaster'
-  | 'sites'
-  | 'admission'
-  | 'offsets'
-  | 'members'
->
+export interface SlaveContext extends ClusterContext {
+  /** `follows`: this broker is empty, and has to join the other site as a slave. */
+  readonly sites: { readonly follows: boolean }
+  /** Returns whether this is a slave whose master is unavailable. */
+  lacksMaster(): boolean
+}
 
 /** Interval of checks whether master and slave can reach each other, ms. */
 const POLL_INTERVAL_MS = 1_000
@@ -62,7 +53,7 @@ interface Endpoint {
  * broker's address in the group's configuration up to date.
  */
 export class MasterLink {
-  readonly #broker: SlaveHost
+  readonly #broker: SlaveContext
   readonly #connected: () => void
   readonly #poll: PeriodicTask
   /** Monotonic time since which no name server lists a master, ms; null if one does. */
@@ -75,7 +66,7 @@ export class MasterLink {
   #wasMember: boolean = false
 
   /** `connected` is called with each check that finds the master. */
-  constructor(broker: SlaveHost, connected: () => void) {
+  constructor(broker: SlaveContext, connected: () => void) {
     this.#broker = broker
     this.#poll = new PeriodicTask(broker.platform.clock, () => this.#check())
     this.#connected = connected

@@ -1,8 +1,9 @@
 import type { AdmissionRule } from '../../core/admission.ts'
 import type { Feature } from '../../core/feature.ts'
+import { type Handler, handlersOf } from '../../core/handler.ts'
 import { ActingLocks } from './actingLocks.ts'
 import { BufferedOffsets } from './bufferedOffsets.ts'
-import { MasterLink, type SlaveHost } from './masterLink.ts'
+import { MasterLink, type SlaveContext } from './masterLink.ts'
 
 /** Connects a slave to its master, and lets it serve consumers while that is down. */
 export class Slaves implements Feature {
@@ -24,15 +25,15 @@ export class Slaves implements Feature {
     { action: 'holdWrites', applies: () => this.link.isActing, listing: 'leader' }
   ]
   readonly link: MasterLink
-  readonly #broker: SlaveHost
+  readonly #broker: SlaveContext
   /** null if dLegerPeers makes this broker a member of a group. */
   readonly #offsets: BufferedOffsets | null
-  readonly #locks: ActingLocks
+  readonly #actingHandlers: readonly Handler[]
 
-  constructor(broker: SlaveHost) {
+  constructor(broker: SlaveContext) {
     this.#broker = broker
     this.#offsets = BufferedOffsets.of(broker)
-    this.#locks = new ActingLocks(broker.store)
+    this.#actingHandlers = handlersOf(new ActingLocks(broker.store).handlers, broker)
     this.link = new MasterLink(broker, () => void this.#offsets?.flushToMaster())
   }
 
@@ -41,8 +42,13 @@ export class Slaves implements Feature {
     return this.#offsets?.lacksMaster === true
   }
 
-  get actingLocks(): ActingLocks | null {
-    return this.link.isActing ? this.#locks : null
+  around(handler: Handler): Handler {
+    const acting = this.#actingHandlers.find(({ code }) => code === handler.code)
+    if (acting === undefined) return handler
+    return {
+      ...handler,
+      handle: (...request) => (this.link.isActing ? acting : handler).handle(...request)
+    }
   }
 
   async open(): Promise<void> {

@@ -1,29 +1,20 @@
 import { pushTo } from '../../../platform/index.ts'
 import { FLAG_VALUES, type Store, ValueMap } from '../../../store/index.ts'
-import type { CoreContext } from '../../core/context.ts'
-import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { type MetadataKind, valueKind } from '../../features/clusterMetadata/index.ts'
 
-type Needs = Pick<CoreContext, 'store' | 'clusterMetadata'>
+/** By `banKey`. */
+export const BANS = new ValueMap('forbiddenReads', FLAG_VALUES)
 
-/** By `keyOf`. */
-const BANS = new ValueMap('forbiddenReads', FLAG_VALUES)
-
-/** Topics that an operator forbade groups to read (353, 5.3). They are cluster metadata. */
+/** Topics that an operator forbade groups to read (353, 5.3). */
 export class ForbiddenReads {
-  readonly kind: MetadataKind
-  readonly #broker: Needs
   readonly #store: Store
 
-  constructor(broker: Needs) {
-    this.#broker = broker
-    this.#store = broker.store
-    this.kind = valueKind('forbiddenRead', broker.store, BANS)
+  constructor(store: Store) {
+    this.#store = store
   }
 
   isForbidden(group: string, topic: string): boolean {
     const { tables } = this.#store
-    return BANS.size(tables) > 0 && BANS.has(tables, keyOf(group, topic))
+    return BANS.size(tables) > 0 && BANS.has(tables, banKey(group, topic))
   }
 
   /** Returns the forbidden topics by group. */
@@ -35,23 +26,9 @@ export class ForbiddenReads {
     }
     return topics
   }
-
-  /** Sets or removes a ban. Resolves when it is committed. Rejects as `LeaderTerm.execute`. */
-  async set(term: LeaderTerm, group: string, topic: string, forbidden: boolean): Promise<void> {
-    const key = keyOf(group, topic)
-    const { value } = BANS.put(key, forbidden ? true : null)
-    await this.#broker.clusterMetadata.change(term, this.kind.name, key, () => value, { group })
-  }
-
-  /** Removes the bans of a deleted group or topic. */
-  async remove(term: LeaderTerm, of: { group?: string; topic?: string }): Promise<void> {
-    for (const [group, topics] of this.byGroup())
-      for (const topic of topics)
-        if (of.group === group || of.topic === topic) await this.set(term, group, topic, false)
-  }
 }
 
 /** Returns the key of a ban. Names contain no `@`. */
-function keyOf(group: string, topic: string): string {
+export function banKey(group: string, topic: string): string {
   return `${topic}@${group}`
 }

@@ -46,7 +46,7 @@ interface RequestedQueue {
  * Returns the requested queues that this group leads. Consumers find the leader of a moved queue at
  * their next route refresh.
  */
-function requestedOf(
+export function requestedOf(
   body: Pick<LockBatchRequestBody, 'mqSet'>,
   broker: MetadataContext
 ): RequestedQueue[] {
@@ -64,7 +64,10 @@ function requestedOf(
   return requested
 }
 
-function queuesOf(body: Pick<LockBatchRequestBody, 'mqSet'>, broker: MetadataContext): QueueRef[] {
+export function queuesOf(
+  body: Pick<LockBatchRequestBody, 'mqSet'>,
+  broker: MetadataContext
+): QueueRef[] {
   return requestedOf(body, broker).map(({ queue }) => queue)
 }
 
@@ -124,27 +127,25 @@ async function commitLocks(
 ): Promise<RemotingCommand> {
   const { group, isHandover } = groupOfLock(body.consumerGroup)
   // Locks stay in the table until their group's next request, so only known groups may hold any.
-  if (broker.actingLocks === null && broker.groups.find(group) === undefined) {
+  if (broker.groups.find(group) === undefined) {
     if (!broker.groups.mayBeCreated(group))
       return responseTo(RequestCode.LOCK_BATCH_MQ, {}, nothing)
     await broker.groups.ensureReader(group, queuesOf(body, broker))
   }
-  const onlyFromMembers = isHandover && broker.actingLocks === null
-  if (broker.actingLocks === null)
-    for (const topic of new Set(queuesOf(body, broker).map(queue => queue.topic)))
-      await inFlightOf(broker)?.locking(term, group, topic)
-  if (onlyFromMembers) await unlockDeparted(term, body, group, broker)
+  for (const topic of new Set(queuesOf(body, broker).map(queue => queue.topic)))
+    await inFlightOf(broker)?.locking(term, group, topic)
+  if (isHandover) await unlockDeparted(term, body, group, broker)
   const requested = requestedOf(body, broker)
   const granted = new Set((await lock(term, body, broker)).map(keyOf))
   const lockOKMQSet = requested
     .filter(({ queue }) => granted.has(keyOf(queue)))
     .map(({ named }) => named)
   const isHeld = lockOKMQSet.length < requested.length
-  const head = { heldByMember: onlyFromMembers ? isHeld : null }
+  const head = { heldByMember: isHandover ? isHeld : null }
   return responseTo(RequestCode.LOCK_BATCH_MQ, head, { lockOKMQSet })
 }
 
-function keyOf({ topic, queueId }: QueueRef): string {
+export function keyOf({ topic, queueId }: QueueRef): string {
   return `${topic}@${queueId}`
 }
 
@@ -179,7 +180,6 @@ async function lock(
 ): Promise<readonly QueueRef[]> {
   const { consumerGroup: group, clientId } = body
   const queues = queuesOf(body, broker)
-  if (broker.actingLocks !== null) return broker.actingLocks.lock(group, clientId, queues)
   const command = broker.groups.memory.withLocks(group, clientId, queues, admitted =>
     term.execute(
       { type: 'lockQueues', group, clientId, queues: admitted },
@@ -210,8 +210,7 @@ export const unlockQueues: Handlers<MetadataContext> = {
     if (rejection !== null) return rejection
     const { consumerGroup: group, clientId } = body
     const queues = queuesOf(body, broker)
-    if (broker.actingLocks !== null) broker.actingLocks.unlock(group, clientId, queues)
-    else await unlock(term, { group, clientId, queues }, broker)
+    await unlock(term, { group, clientId, queues }, broker)
     return response(ResponseCode.SUCCESS)
   }
 }

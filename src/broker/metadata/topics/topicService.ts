@@ -57,10 +57,14 @@ export class PlacementError extends Error {
   }
 }
 
-/** Returns the `Placements` of a term. */
-type PlacementsOf = (term: LeaderTerm) => {
-  admit(settings: TopicSettings, isAutomatic: boolean): Promise<TopicSettings>
-  record(topic: string): Promise<void>
+/** What the cluster's other groups have of each topic. */
+interface TopicPlacements {
+  /** Resolves to the settings with which a client may create it here. Rejects with PlacementError. */
+  admit(term: LeaderTerm, settings: TopicSettings): Promise<TopicSettings>
+  /** Tells the other groups that it was created here. */
+  record(term: LeaderTerm, topic: string): Promise<void>
+  /** Returns whether its producers can send to another group instead. */
+  isWritableElsewhere(topic: string): boolean
 }
 
 /** Returns a topic with RocketMQ's defaults. */
@@ -102,10 +106,11 @@ export function isLiteParent(topic: TopicSettings | undefined): boolean {
 
 /** The topics of this broker: read from the replicated table, created through the log. */
 export class TopicService {
+  /** Null if this broker does not know the topics of other groups. */
+  placements: TopicPlacements | null = null
   readonly #broker: Needs
   readonly #store: Store
   readonly #register: (topic: string) => Promise<void>
-  readonly #placements: PlacementsOf
   readonly #owners: () => TopicOwners | null
   readonly #audited: (topic: string, create: () => Promise<unknown>) => Promise<unknown>
   /** Creations in progress, so that a thousand senders to a new topic share one command. */
@@ -123,13 +128,11 @@ export class TopicService {
       audited: (topic: string, create: () => Promise<unknown>) => Promise<unknown>
       /** Resolves when the name servers know the topic or cannot be reached. */
       register: (topic: string) => Promise<void>
-      placements: PlacementsOf
     }
   ) {
     this.#broker = broker
     this.#store = broker.store
     this.#register = o.register
-    this.#placements = o.placements
     this.#owners = o.owners
     this.#audited = o.audited
     this.#creators = new TopicCreators(broker.store)
@@ -285,7 +288,10 @@ export class TopicService {
     try {
       const { term } = this.#broker
       await this.#memory.reserving(bytesOfTopic(settings), async () => {
-        const topic = isForClient ? await this.#placements(term).admit(settings, true) : settings
+        const topic =
+          isForClient && this.placements !== null
+            ? await this.placements.admit(term, settings)
+            : settings
         await this.#audited(name, () =>
           term.execute({ type: 'putTopic', topic, ifAbsent: true }, { topic: name })
         )
@@ -294,7 +300,7 @@ export class TopicService {
       // The topic was deleted again in the same tick: the caller gets the requested settings, and
       // the next send recreates it.
       if (created === undefined) return settings
-      await Promise.all([this.#register(name), isForClient && this.#placements(term).record(name)])
+      await Promise.all([this.#register(name), isForClient && this.placements?.record(term, name)])
       this.#broker.logger.info('Topic created', {
         topic: name,
         queues: created.writeQueueNums,

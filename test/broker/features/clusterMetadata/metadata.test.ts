@@ -1,7 +1,9 @@
 // tier: thorough (simulates a cluster for each test)
+
 import t from 'tap'
 import { userCommands } from '../../../../src/broker/features/accounts/auth/index.ts'
 import { syncMetadata } from '../../../../src/broker/features/clusterMetadata/exchange/index.ts'
+import { setBan } from '../../../../src/broker/features/clusterMetadata/forbiddenReads.ts'
 import { QUOTAS } from '../../../../src/broker/features/quotas/definitions.ts'
 import { type Broker, handleProbe, recordRestore } from '../../../../src/broker/index.ts'
 import {
@@ -533,7 +535,7 @@ t.test(
   withGroups({}, async (t, c) => {
     const a = await c.start('a')
     await c.run('updateTopic -c C -t T')
-    await a.forbidden.set(a.term, 'G', 'T', true)
+    await setBan(a, a.term, { group: 'G', topic: 'T' }, true)
     const b = await c.start('b')
     await c.run('spreadTopics -b b')
     const deletion = requestOf(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'T' })

@@ -5,6 +5,7 @@ import { RegistrationRequests } from '../../../../src/broker/cluster/registratio
 import { SubscribeRoutes } from '../../../../src/broker/features/assignment/routes.ts'
 import {
   DELETIONS,
+  otherQueuesOf,
   PLACEMENTS
 } from '../../../../src/broker/features/clusterMetadata/storedPlacements.ts'
 import type { Broker } from '../../../../src/broker/index.ts'
@@ -346,6 +347,7 @@ t.test(
       term: () => term,
       brokerId: () => 0
     })
+    requests.otherQueuesOf = topic => otherQueuesOf({ store, config }, topic)
     const packed = (): string[] => {
       const body = decodeRegisterBrokerBody(requests.table().command.body, OWN_VERSION, true)
       return [...body.topicConfigSerializeWrapper.topicConfigTable.get('T')!.attributes.values()]

@@ -16,12 +16,11 @@ import { CLUSTER, FLAG_VALUES, type PutValue, ValueMap } from '../../../../store
 import type { CoreContext } from '../../../core/context.ts'
 import type { LeaderTerm } from '../../../core/leaderTerm.ts'
 import { clearSecret } from '../../../core/secrets/index.ts'
-import { type MetadataKind, valueKind } from '../../clusterMetadata/index.ts'
+import { type ClusterMetadata, type MetadataKind, valueKind } from '../../clusterMetadata/index.ts'
 
-type Needs = Pick<
-  CoreContext,
-  'store' | 'term' | 'secrets' | 'config' | 'logger' | 'clusterMetadata'
->
+type Needs = Pick<CoreContext, 'store' | 'term' | 'secrets' | 'config' | 'logger'> & {
+  readonly clusterMetadata: ClusterMetadata
+}
 
 /** `UserInfo` by name. */
 const USERS = 'authUsers'

@@ -9,8 +9,8 @@ import {
   response
 } from '../../../../protocol/index.ts'
 import type { Connection } from '../../../../remoting/index.ts'
-import type { ClusterContext } from '../../../cluster/context.ts'
 import { decrypt, encrypt } from '../../../core/secrets/index.ts'
+import type { ExchangeContext } from '../context.ts'
 import type { MetadataRecord } from '../index.ts'
 
 export interface ExchangeRequest {
@@ -67,12 +67,12 @@ const NO_SECRET =
 
 /** Encrypts and authenticates the requests between the leaders of a cluster. */
 export class Channel {
-  readonly #broker: ClusterContext
+  readonly #broker: ExchangeContext
   readonly #guesses: PasswordGuesses
   /** Time of day at which the configuration was read, ms. */
   readonly #startedMs: number
 
-  constructor(broker: ClusterContext) {
+  constructor(broker: ExchangeContext) {
     this.#broker = broker
     this.#startedMs = broker.platform.clock.wallMs()
     this.#guesses = new PasswordGuesses(broker.platform.clock)

@@ -15,17 +15,21 @@ import {
 } from '../../../../protocol/index.ts'
 import { RemotingError } from '../../../../remoting/index.ts'
 import { CLUSTER } from '../../../../store/index.ts'
-import type { ClusterContext } from '../../../cluster/context.ts'
 import {
   type GroupListing,
   missingGroups,
   queryNameServers,
   syncGroups
 } from '../../../cluster/registration/clusterGroups.ts'
-import { recordedGroups, removalAdvice } from '../../../cluster/registration/storedGroups.ts'
+import {
+  JOINING,
+  recordedGroups,
+  removalAdvice
+} from '../../../cluster/registration/storedGroups.ts'
 import type { Feature } from '../../../core/feature.ts'
 import type { LeaderTerm } from '../../../core/leaderTerm.ts'
-import { hasAccounts, JOINING, type MetadataPeers, type MetadataRecord } from '../index.ts'
+import type { ExchangeContext } from '../context.ts'
+import { hasAccounts, type MetadataPeers, type MetadataRecord } from '../index.ts'
 import { Buckets, digestOf, idOf } from './buckets.ts'
 import { Channel, type ExchangeResponse, NoExchangeError, type ReceivedRequest } from './channel.ts'
 import { MERGING_MAX, PAGE_BYTES, Peer, type PeerHost } from './peer.ts'
@@ -40,7 +44,7 @@ const SILENT_MS = 3_000
 const SYNC_WAIT_MS = 2_000
 
 /** Exchanges the cluster metadata with the other groups (docs/internals/cluster-metadata.md). */
-export function metadataExchange(broker: ClusterContext): Feature {
+export function metadataExchange(broker: ExchangeContext): Feature {
   const channel = new Channel(broker)
   broker.platform.memory.shares.state.track(
     () => broker.term.find(MetadataExchange)?.buckets.bytes ?? 0
@@ -57,6 +61,7 @@ export function metadataExchange(broker: ClusterContext): Feature {
         broker.clusterMetadata.peers = null
       })
     },
+    joinCluster: (term, initialize) => term.get(MetadataExchange).join(initialize),
     roleChanged({ leaderId, selfId }) {
       // A follower has the users of its leader.
       if (broker.sites.restored.isOutdated && leaderId !== null && leaderId !== selfId)
@@ -76,7 +81,7 @@ export async function syncMetadata(term: LeaderTerm): Promise<ClusterMetadataSta
 
 /** The exchange of one leader term. */
 export class MetadataExchange implements MetadataPeers, PeerHost {
-  readonly broker: ClusterContext
+  readonly broker: ExchangeContext
   readonly term: LeaderTerm
   readonly channel: Channel
   readonly buckets: Buckets
@@ -85,7 +90,7 @@ export class MetadataExchange implements MetadataPeers, PeerHost {
   joinProblem: string | null = null
   #joining: PeriodicTask | null = null
 
-  constructor(broker: ClusterContext, term: LeaderTerm, channel: Channel) {
+  constructor(broker: ExchangeContext, term: LeaderTerm, channel: Channel) {
     this.broker = broker
     this.term = term
     this.channel = channel

@@ -1,6 +1,6 @@
 import { forEachConcurrently, Mutex, reasonOf, settlesWithin } from '../../../../platform/index.ts'
-import type { ClusterContext } from '../../../cluster/context.ts'
 import type { LeaderTerm } from '../../../core/leaderTerm.ts'
+import type { ExchangeContext } from '../context.ts'
 import { isNewer, type MetadataRecord } from '../index.ts'
 import { type Buckets, digestOf, idOf } from './buckets.ts'
 import {
@@ -19,7 +19,7 @@ export const MERGING_MAX = 256
 const NAMED_DIFFERENCES_MAX = 5
 
 export interface PeerHost {
-  readonly broker: ClusterContext
+  readonly broker: ExchangeContext
   readonly term: LeaderTerm
   readonly buckets: Buckets
   readonly channel: Channel

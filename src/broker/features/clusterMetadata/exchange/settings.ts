@@ -6,11 +6,11 @@ import {
   response
 } from '../../../../protocol/index.ts'
 import { CLUSTER, TEXT_VALUES, ValueMap } from '../../../../store/index.ts'
-import type { ClusterContext } from '../../../cluster/context.ts'
 import { isClusterKey, keySpec, needsSuperUser } from '../../../config/index.ts'
 import type { Feature } from '../../../core/feature.ts'
 import { rejectionUnlessSuper } from '../../accounts/auth/index.ts'
-import { isNewer, valueKind } from '../index.ts'
+import type { ExchangeContext } from '../context.ts'
+import { isNewer, type SharesMetadata, valueKind } from '../index.ts'
 
 const KIND = 'setting'
 const SETTINGS = new ValueMap('clusterSettings', TEXT_VALUES)
@@ -19,7 +19,7 @@ const SETTINGS = new ValueMap('clusterSettings', TEXT_VALUES)
  * Keeps the settings that were made for the cluster. Each member applies each version once, and
  * notes that in its file, so that a later change of this broker alone stays in effect.
  */
-export function clusterSettings(broker: ClusterContext): Feature {
+export function clusterSettings(broker: ExchangeContext): Feature & SharesMetadata {
   const { store, config, clusterMetadata, logger } = broker
   const marks = new URLSearchParams(config.values.appliedClusterSettings)
 
