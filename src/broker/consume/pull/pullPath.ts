@@ -239,7 +239,7 @@ export class PullPath {
       pull.connection.respond(pull, unavailable(rejectLocal))
       return
     }
-    const usage = quotas.of(pull.account)
+    const usage = pull.account === '' ? null : quotas.of(pull.account)
     const overQuota = usage === null ? null : quotas.claim(usage, 'groups', pull.group)
     const rejected = overQuota === null ? this.#checks.check(pull) : quotaResponse(overQuota)
     if (rejected !== null) {
@@ -464,7 +464,7 @@ export class PullPath {
     if ((pull.flag & CommandFlag.oneway) !== 0) return
     this.#write(pull, result)
     if (result.bytes === 0) return
-    this.#broker.quotas.of(pull.account)?.read(flowOf(pull), result.bytes)
+    if (pull.account !== '') this.#broker.quotas.of(pull.account)?.read(flowOf(pull), result.bytes)
     this.#broker.stats.recordGet(pull.group, pull.topic, pull.queueId, {
       messages: result.messageCount,
       bytes: result.bytes,

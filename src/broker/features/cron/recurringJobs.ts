@@ -44,6 +44,7 @@ import {
 } from '../../produce/validation/index.ts'
 import { illegal, keyRejection, topicRejection } from '../deduplication/checks.ts'
 import type { Drain, DrainStep } from '../drain/step.ts'
+import { queueFor } from '../forwarding/queues.ts'
 import type { ScheduleContext } from '../pending/context.ts'
 import { isSuspended } from './jobAccess.ts'
 import {
@@ -339,7 +340,7 @@ export class RecurringJobs implements Feature<ScheduleContext> {
       )
     const chosen = job.queueId < 0 ? platform.random.below(1_024) : job.queueId
     // Only the job's priority may select a higher queue there, not its sharding key.
-    const queueId = topics.queueFor(topic, hasPriorities(topic) ? 0 : chosen)
+    const queueId = queueFor(this.#broker, topic, hasPriorities(topic) ? 0 : chosen)
     if (queueId === null || ((topic.successor ?? topic).perm & TopicPerm.write) === 0)
       return forbidden(job.topic)
     const head = { flag: 0, sysFlag: 0, bornTimestamp: atMs, reconsumeTimes: 0 }

@@ -1,4 +1,5 @@
 /** Both sides of STORE_MOVED_MESSAGES, with which a draining group hands over its messages. */
+
 import { Mutex, pushTo } from '../../../platform/index.ts'
 import {
   DRAINED_FROM,
@@ -36,6 +37,7 @@ import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { newTopic } from '../../metadata/topics/index.ts'
 import { markerRecord } from '../deduplication/markers.ts'
 import { storeOnce } from '../due/index.ts'
+import { presentQueue } from '../forwarding/queues.ts'
 import { copyForTopic } from '../pending/delivery.ts'
 import type { Drain } from './step.ts'
 
@@ -162,7 +164,7 @@ async function storeMoved(
     const input =
       topic === MARKERS_TOPIC
         ? markerRecord(properties.get(MessageProperty.KEYS) ?? '', storeHost)
-        : copyForTopic(stored, topic, topics.presentQueue(topic, queueId), storeHost)
+        : copyForTopic(stored, topic, presentQueue(broker, topic, queueId), storeHost)
     if (broker.sendHolds.isQueueClosed(topic, input.queueId))
       return response(ResponseCode.SERVICE_NOT_AVAILABLE, `a queue of ${topic} has moved`)
     pushTo(inputs, idOf(message), { ...input, original: undefined })

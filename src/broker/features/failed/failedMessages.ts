@@ -35,6 +35,7 @@ import {
   type SendValidator
 } from '../../produce/validation/index.ts'
 import { encodePair } from '../../produce/validation/propertyScan.ts'
+import { presentQueue } from '../forwarding/queues.ts'
 import { retryTopicsOfPop } from './retryNames.ts'
 
 /** The delay level of the first retry, 10 s (RocketMQ's `AbstractSendMessageProcessor`). */
@@ -120,7 +121,7 @@ export class FailedMessages {
    * Rejects like `destination`.
    */
   async copyOf(failed: Failed): Promise<FailedCopy | SendRejection | null> {
-    const { store, stats, topics, platform } = this.#broker
+    const { store, stats, platform } = this.#broker
     const { message, popRetry } = failed
     const group = failed.group.groupName
     const isDead = FailedMessages.isDead(failed)
@@ -129,7 +130,7 @@ export class FailedMessages {
     if (!isDead && dropIfHidden(store, subjectOf(message, group)) !== null) return null
     // The group's number of retry queues may have changed since the topic was created.
     const chosen = isDead || popRetry ? 0 : platform.random.below(failed.group.retryQueueNums || 1)
-    const queueId = topics.presentQueue(target.topicName, chosen)
+    const queueId = presentQueue(this.#broker, target.topicName, chosen)
     const properties = this.#propertiesOf(failed, isDead)
     const origin = properties.get(MessageProperty.RETRY_TOPIC) ?? message.topic
     const waits = !isDead && failed.delay !== undefined

@@ -42,6 +42,7 @@ import {
 } from '../../produce/validation/index.ts'
 import type { DeliveryContext } from '../delivery/context.ts'
 import { storeOnce } from '../due/index.ts'
+import { queueFor } from '../forwarding/queues.ts'
 import { applyChanges, commandOf, rejectionEntry } from './changes.ts'
 import { deniedMessages } from './deniedMessages.ts'
 import type { GatewayPops } from './pops.ts'
@@ -52,7 +53,7 @@ import { untilWritable } from './values.ts'
 
 type Needs = Pick<
   DeliveryContext,
-  'platform' | 'store' | 'term' | 'logger' | 'topics' | 'sendHolds' | 'stats' | 'quotas'
+  'platform' | 'config' | 'store' | 'term' | 'logger' | 'topics' | 'sendHolds' | 'stats' | 'quotas'
 >
 
 /**
@@ -336,7 +337,7 @@ class GatewayRequest {
     const { priority } = validator.properties
     const queueId = hasPriorities(topic)
       ? queueOfPriority(priority, topic.writeQueueNums)
-      : this.#broker.topics.queueFor(topic, message.spread)
+      : queueFor(this.#broker, topic, message.spread)
     if (queueId === null) return MOVED
     // Using spread syntax here would cost a tenth of the leader's work for the message.
     const head = { flag: 0, sysFlag: 0, bornTimestamp: message.bornTimestamp, reconsumeTimes: 0 }

@@ -6,6 +6,7 @@ import type { DeliveryContext } from '../delivery/context.ts'
 import { queuesOf } from '../delivery/remainingRetries.ts'
 import { type DueJob, DueWork, NEVER } from '../due/index.ts'
 import { retryTopicsOfPop } from '../failed/retryNames.ts'
+import { presentQueue } from '../forwarding/queues.ts'
 import { copyForTopic } from '../pending/delivery.ts'
 
 const POLL_MS = 1_000
@@ -81,7 +82,7 @@ export class StrandedMessages {
     const target = pulls ? retryTopic(group) : retryTopicsOfPop(topic, group, broker)[0]
     await (pulls ? topics.ensureRetry(group, 1, false) : topics.ensure(newTopic(target, 1)))
     // The queue is the key of a message that has none.
-    const queueId = pulls ? 0 : topics.presentQueue(target, getQueueId(stored, 0))
+    const queueId = pulls ? 0 : presentQueue(this.#broker, target, getQueueId(stored, 0))
     return copyForTopic(stored, target, queueId, broker.storeHost)
   }
 }

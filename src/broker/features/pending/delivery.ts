@@ -24,6 +24,7 @@ import { encodePair } from '../../produce/validation/propertyScan.ts'
 import { cancelledMarker, isReplacedRetry, unreadableError } from '../deduplication/markers.ts'
 import type { ForwardingContext } from '../forwarding/context.ts'
 import { forwardIfQueueMoved } from '../forwarding/lateMessages.ts'
+import { presentQueue } from '../forwarding/queues.ts'
 
 type Needs = Pick<
   ForwardingContext,
@@ -48,7 +49,7 @@ function deliveryOf(stored: Buffer, broker: Needs): MessageInput | null {
   if (topic === null) return null
   if (!Number.isInteger(queueId) || queueId < 0) return null
   if (topic === SystemTopic.SCHEDULE || topic === SystemTopic.TIMER) return null
-  return copyForTopic(stored, topic, broker.topics.presentQueue(topic, queueId), broker.storeHost)
+  return copyForTopic(stored, topic, presentQueue(broker, topic, queueId), broker.storeHost)
 }
 
 /**

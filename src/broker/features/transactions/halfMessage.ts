@@ -25,6 +25,7 @@ import {
 import type { MessageInput } from '../../../store/index.ts'
 import type { Gate } from '../../core/access.ts'
 import type { ProduceContext } from '../../produce/context.ts'
+import { presentQueue } from '../forwarding/queues.ts'
 import { copyForTopic } from '../pending/delivery.ts'
 
 const GROUP_NAME = Buffer.from(MessageProperty.PGROUP)
@@ -83,7 +84,7 @@ export function mayResolve(
  */
 export function committedMessage(half: HalfMessage, broker: ProduceContext): MessageInput {
   const { bytes, realTopic, realQueueId } = half
-  const queueId = broker.topics.presentQueue(realTopic, realQueueId)
+  const queueId = presentQueue(broker, realTopic, realQueueId)
   const message = copyForTopic(bytes, realTopic, queueId, broker.storeHost)
   const plain = message.sysFlag & ~MessageSysFlag.transactionMask
   message.sysFlag = plain | MessageSysFlag.transactionCommit

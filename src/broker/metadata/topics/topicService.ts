@@ -3,8 +3,6 @@ import {
   isGroupTopic,
   isLightQueue,
   isSystemTopic,
-  ownerOfWaiting,
-  ownersOf,
   replyTopic,
   retryTopic,
   SystemTopic,
@@ -15,7 +13,6 @@ import {
 } from '../../../protocol/index.ts'
 import {
   bytesOfTopic,
-  isStatic,
   type Store,
   TOPIC_NAME_BYTES_MAX,
   type TopicSettings
@@ -92,13 +89,6 @@ export function queueCount(topic: TopicSettings): number {
   return Math.max(topic.readQueueNums, topic.writeQueueNums)
 }
 
-/**
- * Returns the number of queues for new messages: the others will soon stop being read or written.
- */
-function openQueues(topic: TopicSettings): number {
-  return Math.min(topic.readQueueNums, topic.writeQueueNums) || queueCount(topic)
-}
-
 /** Returns whether the topic has lite topics (5.5). */
 export function isLiteParent(topic: TopicSettings | undefined): boolean {
   return topicTypeOf(topic) === 'LITE'
@@ -168,33 +158,6 @@ export class TopicService {
    */
   isBeingCreated(topic: string): boolean {
     return this.#creating.size > 0 && this.#creating.has(topic)
-  }
-
-  /**
-   * Returns the queue for a message whose queue was chosen earlier: the same one, unless the topic
-   * has fewer queues now, since no consumer reads the others. Messages of one queue stay together.
-   */
-  presentQueue(topic: string, queueId: number): number {
-    const settings = this.find(topic)
-    if (settings === undefined) return queueId
-    if (isStatic(settings)) {
-      const owner = ownerOfWaiting(settings, this.#broker.config.settings.brokerName, queueId)
-      return owner?.segment.queueId ?? queueId
-    }
-    const count = openQueues(settings)
-    return queueId < count || count === 0 ? queueId : queueId % count
-  }
-
-  /**
-   * Returns the queue for messages with this number, which stay together; null if other groups lead
-   * all queues of a static topic.
-   */
-  queueFor(topic: TopicSettings, spread: number): number | null {
-    if (!isStatic(topic)) return spread % openQueues(topic)
-    const led = [...ownersOf(topic, this.#broker.config.settings.brokerName)]
-      .filter(([, { next }]) => next === null)
-      .map(([queueId]) => queueId)
-    return led[spread % led.length] ?? null
   }
 
   /** Whether the topic is one of RocketMQ's or this cluster's system topics. */
