@@ -21,7 +21,10 @@ const BACKLOG_READS = 200
 /** The most that any reader may read for a message, whatever was recorded. */
 const READ_BYTES_MAX = BACKLOG_BODY_BYTES + 8 * 1024
 
-const client = (await import(`${CLIENT}index.js`)) as ClientModule
+const client = {
+  ...(await import(`${CLIENT}index.js`)),
+  ...(await import(`${CLIENT}admin.js`))
+} as ClientModule
 
 function workloadOf(kind: Kind): Workload {
   return {
