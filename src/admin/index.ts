@@ -26,7 +26,7 @@ export {
   hasNoSpareVoter,
   memberState
 } from './cluster/raftCommands.ts'
-export { totalsOf } from './drain/debts.ts'
+export { totalsOf } from './drain/pending.ts'
 export * as groupCommands from './groups/groupCommands.ts'
 export * as keyCommands from './groups/keyCommands.ts'
 export { keyProgressOf } from './groups/keyCommands.ts'

@@ -11,7 +11,7 @@ import { isConnectionReset, pause, reasonOf } from '../../platform/index.ts'
 import { isDrained, isSlave, ResponseCode } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { flag, value } from '../cli/options.ts'
-import { owedText } from '../drain/debts.ts'
+import { owedText } from '../drain/pending.ts'
 import { differingSettings } from './differingSettings.ts'
 import {
   availableUpgrade,

@@ -15,8 +15,8 @@ import { flag, integer, required, value } from '../cli/options.ts'
 import { brokersNamed } from '../cluster/brokerNames.ts'
 import { callLeader } from '../cluster/leaders.ts'
 import { table, textOf } from '../text/format.ts'
-import { type ToolStep, totalsOf } from './debts.ts'
 import { findHome } from './gatewayState.ts'
+import { type ToolStep, totalsOf } from './pending.ts'
 import { TOOL_STEPS } from './steps.ts'
 
 /** Clients poll their routes every 30 s, and RocketMQ's Go client repeats no rejected send. */

@@ -29,8 +29,8 @@ import type { CommandContext } from '../cli/command.ts'
 import { callLeader } from '../cluster/leaders.ts'
 import { configsOf } from '../topics/staticTopicCommands.ts'
 import { leadingSegments } from '../topics/staticTopics.ts'
-import type { ToolStep } from './debts.ts'
 import { findHome, type Heartbeat, heartbeatsAt, parseValue } from './gatewayState.ts'
+import type { ToolStep } from './pending.ts'
 
 const MESSAGES_PER_PULL = 1_024
 /** Gateways begin this much earlier in a queue that a session does not know, ms. */

@@ -19,7 +19,7 @@ import {
 } from '../../protocol/index.ts'
 import type { CommandContext } from '../cli/command.ts'
 import { callLeader } from '../cluster/leaders.ts'
-import type { ToolStep } from './debts.ts'
+import type { ToolStep } from './pending.ts'
 
 const PROTOCOLS = [
   { topic: GatewayTopic.MQTT, space: SESSIONS_SPACE, kind: 'MQTT sessions' },

@@ -4,9 +4,9 @@ import type { CommandContext } from '../cli/command.ts'
 import { callLeader } from '../cluster/leaders.ts'
 import { configsOf, leaveStaticTopic } from '../topics/staticTopicCommands.ts'
 import { isConsistent, leadingSegments } from '../topics/staticTopics.ts'
-import type { ToolStep } from './debts.ts'
 import { gatewayMessages } from './gatewayMessages.ts'
 import { retainedMessages } from './gatewayState.ts'
+import type { ToolStep } from './pending.ts'
 
 /** Remaps the queues that the group leads. */
 export const staticQueues: ToolStep = {

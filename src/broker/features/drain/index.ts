@@ -1,5 +1,5 @@
-export { addedTopics } from './addedTopics.ts'
-export { keptBacklogs } from './backlogs.ts'
+export { addedTopics } from '../backlogs/addedTopics.ts'
+export { keptBacklogs } from '../backlogs/keptBacklogs.ts'
 export { DrainService } from './drainService.ts'
 export { movedMessages } from './movedMessages.ts'
 export { movedOwners } from './owners.ts'

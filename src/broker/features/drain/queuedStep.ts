@@ -24,15 +24,15 @@ import {
 } from '../../../store/index.ts'
 import type { AdminContext } from '../../admin/context.ts'
 import { Yielder } from '../../core/largeResponses.ts'
-import { LightDebts } from './lightDebts.ts'
-import { copyToDestinations, isCreatedOnDemand } from './movedMessages.ts'
 import {
   exchangeReaders,
   firstUnfiltered,
   isBroadcasting,
   type Readers,
   readersOf
-} from './readers.ts'
+} from '../backlogs/readers.ts'
+import { LightDebts } from './lightBacklogs.ts'
+import { copyToDestinations, isCreatedOnDemand } from './movedMessages.ts'
 import { batchesOf, type Drain, type DrainStep, storedMessages } from './step.ts'
 
 /** Offsets up to which queues were copied to other groups, by `topic@queueId`. */

@@ -12,7 +12,7 @@ import type { CoreContext } from '../../core/context.ts'
 import { awaitsDeletion, deletedTopicOf } from '../../core/deletedTopics.ts'
 import type { AppendResult, LeaderTerm } from '../../core/leaderTerm.ts'
 import { storedBytes } from '../../core/stats/index.ts'
-import type { SendHolds } from '../forwarding/sendHolds.ts'
+import type { SendHolds } from '../forwarding/sendPauses.ts'
 
 /** The parts of a broker that due work needs. */
 export interface DueContext extends Pick<CoreContext, 'platform' | 'logger' | 'store' | 'stats'> {

@@ -1,6 +1,6 @@
 import type { ProduceContext } from '../../produce/context.ts'
 import type { OtherGroups } from './otherGroups.ts'
-import type { SendHolds } from './sendHolds.ts'
+import type { SendHolds } from './sendPauses.ts'
 
 /** The services of the features whose topics or queues can move to other broker groups. */
 export interface ForwardingContext extends ProduceContext {

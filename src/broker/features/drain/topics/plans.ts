@@ -13,10 +13,10 @@ import {
 import type { TopicSettings } from '../../../../store/index.ts'
 import type { AdminContext } from '../../../admin/context.ts'
 import { Yielder } from '../../../core/largeResponses.ts'
+import { firstUnfiltered, readersOf } from '../../backlogs/readers.ts'
 import { retryTopicsOfPop } from '../../failed/retryNames.ts'
 import { unclaimedLiteMessages } from '../../lite/index.ts'
 import { isCreatedOnDemand } from '../movedMessages.ts'
-import { firstUnfiltered, readersOf } from '../readers.ts'
 import { type Drain, storedMessages } from '../step.ts'
 import { isWritable, routesAt } from './routes.ts'
 

@@ -11,8 +11,8 @@ import type { QueueRef } from '../../../store/index.ts'
 import type { AdminContext } from '../../admin/context.ts'
 import { isDeletedGroup } from '../../admin/requests/groups.ts'
 import { preSubscriptions } from '../../metadata/groups/index.ts'
+import type { Drain, DrainStep } from '../drain/step.ts'
 import { liteGroupOf } from '../lite/index.ts'
-import type { Drain, DrainStep } from './step.ts'
 
 const TOPICS_PER_REQUEST = 1_000
 

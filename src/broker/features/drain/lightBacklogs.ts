@@ -1,7 +1,7 @@
 import { type Debt, liteTopicOf } from '../../../protocol/index.ts'
 import type { AdminContext } from '../../admin/context.ts'
 import type { Yielder } from '../../core/largeResponses.ts'
-import { isAwaited } from './readers.ts'
+import { isAwaited } from '../backlogs/readers.ts'
 import { type Drain, storedMessages } from './step.ts'
 
 const ALL = '%LMQ%*'
