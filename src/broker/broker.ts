@@ -19,7 +19,7 @@ import { BrokerAudit } from './features/accounts/audit/index.ts'
 import { AccountChanges, AuthService, brokerGate } from './features/accounts/auth/index.ts'
 import { ClusterMetadata } from './features/clusterMetadata/index.ts'
 import { OtherGroups } from './features/forwarding/otherGroups.ts'
-import { SendHolds } from './features/forwarding/sendPauses.ts'
+import { SendPauses } from './features/forwarding/sendPauses.ts'
 import { Migrating } from './features/migration/migrating.ts'
 import type { Migration } from './features/migration/migration.ts'
 import { Quotas } from './features/quotas/index.ts'
@@ -70,7 +70,7 @@ export class Broker implements AdminContext {
   readonly registration: Registration
   readonly largeResponses: LargeResponses
   readonly otherGroups: OtherGroups
-  readonly sendHolds: SendHolds = new SendHolds(this)
+  readonly sendPauses: SendPauses = new SendPauses(this)
   readonly sites: Sites
   readonly access: AccessControl | null
   readonly auth: AuthService

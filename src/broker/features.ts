@@ -21,6 +21,7 @@ import type { BrokerAudit } from './features/accounts/audit/index.ts'
 import { KeyActivation, secretRenewals, secretsStatus } from './features/accounts/rotation/index.ts'
 import { steeredSends } from './features/accounts/steering.ts'
 import { assignmentHandlers, requestModeKind } from './features/assignment/index.ts'
+import { addedTopics, keptBacklogs } from './features/backlogs/index.ts'
 import { CancelService } from './features/cancel/index.ts'
 import { SkippedMessages } from './features/changedFilters/skippedMessages.ts'
 import {
@@ -33,22 +34,12 @@ import { Placements, topicPlacements } from './features/clusterMetadata/placemen
 import { CompactedSends } from './features/compaction/compaction.ts'
 import { CompletionService } from './features/completion/index.ts'
 import { RecurringJobs } from './features/cron/index.ts'
-import { deduplicationStep } from './features/deduplication/holdLog.ts'
 import { JobSends } from './features/deduplication/sendJob.ts'
 import { delayedMessages } from './features/delays/index.ts'
 import type { LightUse } from './features/delivery/context.ts'
 import { DeliveryModes, PopService } from './features/delivery/index.ts'
 import { PullMode } from './features/delivery/pullMode.ts'
-import {
-  addedTopics,
-  adoption,
-  DrainService,
-  keptBacklogs,
-  movedMessages,
-  movedOwners,
-  scheduledStep,
-  TopicsStep
-} from './features/drain/index.ts'
+import { drain } from './features/drain/index.ts'
 import { FailedMessages } from './features/failed/index.ts'
 import { FollowerReads } from './features/followerReads/followerReads.ts'
 import { divertedSends } from './features/forwarding/divertedSends.ts'
@@ -124,9 +115,7 @@ export function createFeatures(
     new PullMode(broker, reports)
   )
   const cancellations = new CancelService(broker, timers, jobs, modes)
-  const drains: DrainService = new DrainService(broker, () =>
-    all.flatMap(({ drain }) => drain ?? [])
-  )
+  const completions = new CompletionService(broker, sends)
   const all: (Feature<typeof broker> & SharesMetadata)[] = [
     // core
     new AccountsLease(broker),
@@ -179,7 +168,7 @@ export function createFeatures(
     { send: new CompactedSends(broker) },
     // Precedes the stages that record a message's queue in its properties.
     { send: prioritySends },
-    { ...requests(jobs.handler), send: jobs.send, drain: [deduplicationStep(broker)] },
+    { ...requests(jobs.handler), send: jobs.send },
     requests(requestReplyHandlers(sends, broker.limits, broker.platform.memory)),
     transactions(broker, stored => cancellations.hide(stored)),
     { lead: term => void term.hold(new FailedMessages(broker, term, sends.validator)) },
@@ -202,7 +191,7 @@ export function createFeatures(
     { lead: term => void term.hold(new RepeatedRequests(broker.platform.clock)) },
     { lead: term => void term.hold(new EarlierDeadLetters(broker.store)) },
     { pinned: pinnedPops(broker) },
-    new CompletionService(broker, sends),
+    completions,
     new PermitService(broker),
     new SlotService(broker),
     reports,
@@ -217,13 +206,8 @@ export function createFeatures(
     keptBacklogs(broker),
     keptDeadLetters(broker),
     new RelocationService(broker, () => all.flatMap(({ pinned }) => pinned ?? [])),
-    { drain: [scheduledStep(broker, timers)] },
-    movedMessages(broker),
-    new TopicsStep(broker),
-    adoption(broker),
     addedTopics(broker),
-    movedOwners(broker),
-    drains,
+    ...drain(broker, timers, completions),
     new ConditionLog(broker),
     brokerMetrics(broker),
     new OverviewService(broker),
@@ -238,8 +222,7 @@ export function createFeatures(
     all,
     handlers: all
       .flatMap(feature => handlersOf(feature.handlers?.() ?? {}, broker))
-      .map(handler => all.reduce((inner, feature) => feature.around?.(inner) ?? inner, handler))
-      .map(drains.guarded),
+      .map(handler => all.reduce((inner, feature) => feature.around?.(inner) ?? inner, handler)),
     fastPaths: { send: sends.takeFrame, job: jobs.takeFrame, pull: pulls.takeFrame },
     lite,
     modes,

@@ -12,9 +12,9 @@ export {
 export type { Caller, Handler } from './core/handler.ts'
 export type { LeaderTerm } from './core/leaderTerm.ts'
 export { ensureKeys, memberKeyOf } from './core/members/keys.ts'
+export { storedMessages } from './core/storedMessages.ts'
 export { userCommands } from './features/accounts/auth/index.ts'
 export { jobCount } from './features/cron/jobTable.ts'
-export { storedMessages } from './features/drain/step.ts'
 export type { CopyStatus, MemberQuery, StepResult } from './features/migration/copiedMaster.ts'
 export * from './features/migration/migration.ts'
 export {

@@ -1,6 +1,6 @@
 // tier: thorough (simulates a cluster for each test)
 import t from 'tap'
-import { storedMessages } from '../../src/broker/features/drain/step.ts'
+import { storedMessages } from '../../src/broker/core/storedMessages.ts'
 import type { Broker } from '../../src/broker/index.ts'
 import { publishQueues } from '../../src/client/cluster/route.ts'
 import { Admin, connect } from '../../src/client/index.ts'
@@ -134,7 +134,7 @@ t.test(
     await commit('T', 0)
     await commit('Jobs', 0)
     let round = c.run(ROUND, 2)
-    await c.until(() => a.sendHolds.has('T'))
+    await c.until(() => a.sendPauses.has('T'))
     await send(a, 'released')
     t.match(await round, /ordered messages +T@G/)
     t.equal(await queues(), 'a0 a1')
@@ -146,7 +146,7 @@ t.test(
     const startDate = Math.round(c.client.platform.clock.wallMs()) + 7_000
     await (await client()).every({ everyMs: 1_000 }, 'T', 7, { shardingKey: 'a', startDate })
     round = c.run(ROUND, 2)
-    await c.until(() => a.sendHolds.has('T'))
+    await c.until(() => a.sendPauses.has('T'))
     const held = [send(a, 'held 1'), send(a, 'held 2')]
     await c.pause(200)
     await commit('T', 2)
@@ -312,7 +312,7 @@ t.test(
     intercept(a, RequestCode.SEND_MESSAGE_V2, () => Promise.reject(new Error('lost')))
     intercept(a, RequestCode.ADOPT_TOPIC, () => c.pause(500))
     const round = c.run(ROUND, 2)
-    await c.until(() => a.sendHolds.has('T'))
+    await c.until(() => a.sendPauses.has('T'))
     await Promise.all([round, mq.send('T', 1, { shardingKey: 'a' })])
     t.strictSame(await bodiesAt(b), ['1'])
   })

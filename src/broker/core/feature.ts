@@ -1,6 +1,5 @@
 import type { RaftStatus } from '../../raft/index.ts'
 import type { Connection } from '../../remoting/index.ts'
-import type { DrainStep } from '../features/drain/step.ts'
 import type { SendWaiter } from '../produce/send/waiters.ts'
 import type { SendIds, SendStage } from '../produce/stages.ts'
 import type { AdmissionRule } from './admission.ts'
@@ -67,8 +66,6 @@ export interface Feature<Context = CoreContext> extends ConsumeFeature {
   holdsResponse?(send: SendWaiter, respond: (send: SendWaiter) => void): boolean
   /** Its messages that pin old segments of the log. */
   readonly pinned?: PinnedMessages
-  /** The steps that move or await its state before the broker group is removed. */
-  readonly drain?: readonly DrainStep[]
   /** Adds its metrics to a scrape. */
   metrics?(families: MetricFamilies): void | Promise<void>
 }

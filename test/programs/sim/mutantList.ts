@@ -1245,7 +1245,7 @@ export const MUTANTS: readonly Mutant[] = [
   scaling(
     'SC2',
     'a drained group takes its dead letters with it',
-    'admin/drain/queuedStep',
+    'features/drain/queuedStep',
     "return 'dead letters'",
     'return null'
   ),

@@ -1,7 +1,7 @@
 /**
  * Keeps unresolved dead letters and abandoned transactions beyond retention. They are appended to
  * their own queue again, in one entry with the offset that resolves the originals. The copies are
- * ordinary messages for every reader, backup, drain and older version.
+ * ordinary messages for every reader, backup and drain.
  */
 import { pause } from '../../../platform/index.ts'
 import {
@@ -28,7 +28,7 @@ import { Yielder } from '../../core/largeResponses.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { RELOCATION_BYTES_MAX, RELOCATION_PAUSE_MS } from '../../core/pinned.ts'
 import { storedBytes } from '../../core/stats/index.ts'
-import { storedMessages } from '../../features/drain/step.ts'
+import { storedMessages } from '../../core/storedMessages.ts'
 import { type Mark, storeOnce } from '../../features/due/index.ts'
 import type { ForwardingContext } from '../../features/forwarding/context.ts'
 import { isCopying, isRollingBack } from '../../features/migration/migrationState.ts'

@@ -1,23 +1,13 @@
-/** Finds the consumer groups of a draining group's topics, here and at the other groups. */
+/** Finds the consumer groups of topics, and adopts those of other broker groups. */
 import { pushTo } from '../../../platform/index.ts'
-import {
-  DLQ_PREFIX,
-  isOfTool,
-  RequestCode,
-  requestOf,
-  TopicReaders
-} from '../../../protocol/index.ts'
+import { DLQ_PREFIX, isOfTool } from '../../../protocol/index.ts'
 import type { QueueRef } from '../../../store/index.ts'
 import type { AdminContext } from '../../admin/context.ts'
 import { isDeletedGroup } from '../../admin/requests/groups.ts'
 import { preSubscriptions } from '../../metadata/groups/index.ts'
-import type { Drain, DrainStep } from '../drain/step.ts'
 import { liteGroupOf } from '../lite/index.ts'
 
-const TOPICS_PER_REQUEST = 1_000
-
 export type Readers = Map<string, Set<string>>
-type TopicGroups = [topic: string, groups: string[]]
 
 /** Returns the clustering groups that this broker knows as consumers of each topic. */
 export function readersOf(broker: AdminContext, topics: Iterable<string>): Readers {
@@ -38,45 +28,6 @@ export function readersOf(broker: AdminContext, topics: Iterable<string>): Reade
 export function isAwaited(broker: AdminContext, topic: string, group: string): boolean {
   if (topic === DLQ_PREFIX + group || isOfTool(group)) return false
   return !isBroadcasting(broker, group) && !isDeletedGroup(broker, group)
-}
-
-/**
- * Returns the step in which the broker groups learn each other's consumer groups. One that is
- * offline may have offsets at only some of them, and would start after the messages of the others.
- */
-export function readersStep(broker: AdminContext): DrainStep {
-  return {
-    stage: 'writable',
-    owed: async () => [],
-    async move(drain) {
-      const stored = new Set(broker.store.queues.topics())
-      const readers = new Map(Array.from(stored, (topic): TopicGroups => [topic, []]))
-      for (const [topic, group] of storedReaders(broker))
-        if (broker.groups.find(group) !== undefined && isAwaited(broker, topic, group))
-          pushTo(readers, topic, group)
-      const isOffline = (group: string): boolean =>
-        broker.consumers.find(group) === undefined && !isDeletedGroup(broker, group)
-      for (const target of drain.targets)
-        for (const [topic, groups] of await exchangeReaders(drain, target, [...readers]))
-          if (stored.has(topic)) await adoptReaders(broker, [[topic, groups.filter(isOffline)]])
-    }
-  }
-}
-
-/** Resolves to the readers that another group knows. Rejects like `Drain.request`. */
-export async function exchangeReaders(
-  drain: Drain,
-  target: string,
-  own: readonly TopicGroups[],
-  handsOver = false
-): Promise<TopicGroups[]> {
-  const remote: TopicGroups[] = []
-  for (let at = 0; at < own.length; at += TOPICS_PER_REQUEST) {
-    const groups = new Map(own.slice(at, at + TOPICS_PER_REQUEST))
-    const command = requestOf(RequestCode.EXCHANGE_TOPIC_READERS, { handsOver }, { groups })
-    remote.push(...TopicReaders.decode((await drain.request(target, command)).body).groups)
-  }
-  return remote
 }
 
 /**
@@ -132,7 +83,8 @@ export async function firstUnfiltered(
   return offset
 }
 
-function storedReaders({ store }: AdminContext): [topic: string, group: string][] {
+/** Returns the pairs that have offsets or a pre-subscription. */
+export function storedReaders({ store }: AdminContext): [topic: string, group: string][] {
   const keys = new Set([...store.tables.offsets.keys(), ...preSubscriptions(store)])
   return Array.from(keys, key => key.split('@') as [string, string])
 }

@@ -37,9 +37,9 @@ import {
 } from '../../cluster/registration/storedGroups.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import { storedMessages } from '../../core/storedMessages.ts'
 import { ADDED_TOPICS } from '../../metadata/groups/index.ts'
 import { PlacementError } from '../../metadata/topics/index.ts'
-import { storedMessages } from '../drain/step.ts'
 import type { ForwardingContext } from '../forwarding/context.ts'
 import type { ExchangeContext } from './context.ts'
 import { hasAccounts, type MetadataKind, type SharesMetadata, valueKind } from './index.ts'
@@ -55,7 +55,7 @@ import {
   placementKey
 } from './storedPlacements.ts'
 
-type Needs = ExchangeContext & Pick<ForwardingContext, 'sendHolds'>
+type Needs = ExchangeContext & Pick<ForwardingContext, 'sendPauses'>
 
 const PLACEMENT = 'placement'
 const DELETION = 'topicDeletion'
@@ -331,14 +331,14 @@ export class Placements {
 
   /** Applies the deletions that this group has missed, and records up to where it knows all. */
   async #applyDeletions(): Promise<void> {
-    const { store, clusterMetadata, config, sendHolds } = this.#broker
+    const { store, clusterMetadata, config, sendPauses } = this.#broker
     const fetched = clusterMetadata.peers?.fetchedPosition() ?? null
     for (const key of [...DELETIONS.keys(store.tables)]) {
       const [topic, group] = parsePlacementKey(key)
       if (group !== config.settings.brokerName) continue
       // No send may be acknowledged between the check and the deletion.
-      await sendHolds.during([topic], hold => {
-        hold.isSealed = true
+      await sendPauses.during([topic], pause => {
+        pause.isSealed = true
         return this.#applyDeletion(topic, key)
       })
     }

@@ -25,7 +25,7 @@ import type { DeliveryContext } from '../delivery/context.ts'
 import { storeOnce } from '../due/index.ts'
 import { retryTopicsOfPop } from '../failed/retryNames.ts'
 import { CompletedMarks } from './completedMarks.ts'
-import { NextMessages } from './nextMessages.ts'
+import { NextMessages, type StepObserver } from './nextMessages.ts'
 import { leaseOf, listedSteps, type Source, type Step, type StepFields } from './step.ts'
 import { StepMarkers } from './stepMarkers.ts'
 import { stepName } from './stepName.ts'
@@ -44,6 +44,7 @@ const WITHOUT_BODY = { body: Buffer.alloc(0) }
  * COMPLETE_MESSAGES puts the usual steps of a busy worker into one entry, and skips the others.
  */
 export class CompletionService implements Feature<DeliveryContext> {
+  observer: StepObserver | null = null
   readonly #broker: DeliveryContext
   readonly #path: SendPath
   readonly #marks: CompletedMarks
@@ -100,7 +101,7 @@ export class CompletionService implements Feature<DeliveryContext> {
       if (typeof step !== 'string') Object.assign(step.message, WITHOUT_BODY)
       steps.push(step)
     }
-    const next = new NextMessages(this.#path, broker, request, caller)
+    const next = new NextMessages(this.#path, broker, request, caller, this.observer)
     const inputs = await next.inputs()
     if ('remark' in inputs) return responses.rejection(inputs, request.version)
     if (listed.reduce((sum, { count }) => sum + count, 0) !== inputs.length)
@@ -193,7 +194,7 @@ export class CompletionService implements Feature<DeliveryContext> {
     term.throwIfEnded()
     const found = this.#markers.mayExist(step) ? await this.#markers.find(step) : null
     if (found?.marker) return responseOf(found.marker.body.toString())
-    const next = new NextMessages(this.#path, broker, request, caller)
+    const next = new NextMessages(this.#path, broker, request, caller, this.observer)
     const inputs = await next.inputs()
     if ('remark' in inputs) return responses.rejection(inputs, request.version)
     const leases = broker.modes.workerLeases.leasesIn(term)

@@ -1,2 +1,3 @@
 export { CompletionService } from './completionService.ts'
+export type { StepObserver } from './nextMessages.ts'
 export { stepName } from './stepName.ts'

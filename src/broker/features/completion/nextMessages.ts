@@ -6,7 +6,6 @@ import {
   decodeProperties,
   featureProblem,
   hasPriorities,
-  keepsOrder,
   MessageProperty,
   type RequestOf,
   SystemTopic,
@@ -27,17 +26,25 @@ import {
 } from '../../produce/validation/index.ts'
 import { illegal, topicRejection } from '../deduplication/checks.ts'
 import type { DeliveryContext } from '../delivery/context.ts'
-import { deferredForDrain } from '../drain/step.ts'
 
 type Completion = RequestOf<'COMPLETE_MESSAGE'> | RequestOf<'COMPLETE_MESSAGES'>
 
 const EMPTY = Buffer.alloc(0)
 const MISMATCH = illegal('topics, queueIds and the body must list the same messages')
 
+/** Sees each atomic step from the topic of the completed message to that of a next one. */
+export interface StepObserver {
+  /** Called once for each topic that a request names, before its messages are checked. */
+  requested(from: TopicSettings, to: TopicSettings): void
+  /** Returns the message to store in place of one that has passed its checks. */
+  rewrite(message: MessageInput, from: TopicSettings, to: TopicSettings): MessageInput
+}
+
 export class NextMessages {
   /** The UNIQ_KEY of each message, after `inputs`. */
   ids: string[] = []
   readonly #path: SendPath
+  readonly #observer: StepObserver | null
   readonly #broker: DeliveryContext
   readonly #request: Completion
   readonly #caller: Caller
@@ -45,8 +52,15 @@ export class NextMessages {
   readonly #topics: readonly string[]
   readonly #queueIds: readonly number[]
 
-  constructor(path: SendPath, broker: DeliveryContext, request: Completion, caller: Caller) {
+  constructor(
+    path: SendPath,
+    broker: DeliveryContext,
+    request: Completion,
+    caller: Caller,
+    observer: StepObserver | null
+  ) {
     this.#path = path
+    this.#observer = observer
     this.#broker = broker
     this.#request = request
     this.#caller = caller
@@ -79,7 +93,8 @@ export class NextMessages {
       const found =
         validator.find(name) ?? (await validator.create(name, requested, this.#caller.address))
       if ('remark' in found) return found
-      this.#broker.sendHolds.recordStep(this.#broker.topics.find(header.topic), found)
+      const from = this.#broker.topics.find(header.topic)
+      if (from !== undefined) this.#observer?.requested(from, found)
     }
     return this.#read()
   }
@@ -143,10 +158,8 @@ export class NextMessages {
     const bornTimestamp = Math.round(this.#broker.store.storeClock.wallMs())
     const head = { flag, sysFlag: 0, bornTimestamp, reconsumeTimes: 0 }
     const input = validator.copiedInput(topic, head, caller.hostBytes, body)
-    const { topics, sendHolds, admission } = this.#broker
-    if (admission.state.rejectSends === null || input.topic !== topic.topicName) return input
-    const mayBeEndless = sendHolds.closesCycle(topics.find(this.#request.header.topic), topic)
-    return mayBeEndless && !keepsOrder(topic) ? deferredForDrain(input) : input
+    const from = this.#broker.topics.find(this.#request.header.topic)
+    return (from && this.#observer?.rewrite(input, from, topic)) ?? input
   }
 }
 

@@ -2,7 +2,6 @@ import { AuthError, mayUseOwned, topicNeed } from '../../../access/index.ts'
 import { reasonOf } from '../../../platform/index.ts'
 import {
   compareText,
-  type Debt,
   decodeProperties,
   GET,
   hasPriorities,
@@ -12,10 +11,8 @@ import {
   REPEATING_JOB,
   type RemotingCommand,
   RepeatingJobList,
-  RequestCode,
   type RequestOf,
   ResponseCode,
-  requestOf,
   response,
   responseTo,
   SCHEDULED_AT_MS,
@@ -24,7 +21,7 @@ import {
   TopicPerm,
   UniqueKeyGenerator
 } from '../../../protocol/index.ts'
-import { CLUSTER, type MessageInput, QuotaUsage } from '../../../store/index.ts'
+import { type MessageInput, QuotaUsage } from '../../../store/index.ts'
 import { unavailable } from '../../core/admission.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Feature } from '../../core/feature.ts'
@@ -43,7 +40,6 @@ import {
   type SendValidator
 } from '../../produce/validation/index.ts'
 import { illegal, keyRejection, topicRejection } from '../deduplication/checks.ts'
-import type { Drain, DrainStep } from '../drain/step.ts'
 import { queueFor } from '../forwarding/queues.ts'
 import type { ScheduleContext } from '../pending/context.ts'
 import { isSuspended } from './jobAccess.ts'
@@ -51,7 +47,6 @@ import {
   accountOf,
   definitionOf,
   type JobDefinition,
-  jobCount,
   jobName,
   jobNames,
   parseDefinition,
@@ -70,7 +65,7 @@ type Needs = Pick<
   | 'term'
   | 'topics'
   | 'otherGroups'
-  | 'sendHolds'
+  | 'sendPauses'
   | 'limits'
   | 'quotas'
   | 'stats'
@@ -88,7 +83,6 @@ const PAGE_LENGTH = 1_048_576
 const DATE_MS_MAX = Date.UTC(3000, 0) - 1
 const ANY_USE = [...PUB, ...SUB, ...GET]
 const TICK = { ...SENT, skipsRates: true } as const
-const KIND = 'recurring jobs'
 const NO_USAGE = new QuotaUsage()
 
 /** Recurring (cron) jobs: clients define them, and the leader sends their ticks. */
@@ -115,30 +109,6 @@ export class RecurringJobs implements Feature<ScheduleContext> {
 
   lead(term: LeaderTerm): void {
     term.hold(new Ticker(this.#broker, term, (job, atMs) => this.#tickOf(job, atMs)))
-  }
-
-  readonly drain: readonly DrainStep[] = [
-    {
-      stage: 'fenced',
-      owed: async (): Promise<Debt[]> => {
-        const count = jobCount(this.#broker.store.tables)
-        return [{ kind: KIND, subject: '', count, action: 'move', reason: '' }]
-      },
-      move: drain => this.#move(drain)
-    }
-  ]
-
-  async #move(drain: Drain): Promise<void> {
-    const copy = async (job: JobDefinition, nextAtMs: number): Promise<void> => {
-      const key = decodeProperties(Buffer.from(job.properties)).get(MessageProperty.SHARDING_KEY)
-      const queue = { topic: job.topic, queueId: Math.max(0, job.queueId) }
-      const { brokerName, queueId } = await drain.destinationOf(queue, key)
-      const body = Buffer.from(JSON.stringify(job.queueId < 0 ? job : { ...job, queueId }))
-      await drain.request(brokerName, requestOf(RequestCode.STORE_MOVED_JOB, { nextAtMs }, body))
-    }
-    for (const name of jobNames(this.#broker.store.tables).sort(compareText))
-      if (drain.hasTime() && (await drain.term.get(Ticker).moveOut(name, copy)))
-        await drain.term.execute(drain.moved(KIND, 1), CLUSTER)
   }
 
   handlers(): Handlers<ScheduleContext> {

@@ -42,7 +42,7 @@ type Needs = Pick<
   | 'gate'
   | 'config'
   | 'otherGroups'
-  | 'sendHolds'
+  | 'sendPauses'
 >
 
 /**

@@ -8,7 +8,6 @@ import {
   type Store
 } from '../../../store/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import type { DrainStep } from '../drain/step.ts'
 
 /**
  * Holds end at multiples of a step, so that one covers many records. The step delays retention, so
@@ -77,19 +76,4 @@ async function write(term: LeaderTerm, store: Store, payer: Payer, added: LogHol
   await term.execute(holdCommand(added, 'add'), mandatory(payer))
   const ended = holdsOf(store.tables).filter(hold => hold.untilMs <= nowMs)
   await Promise.all(ended.map(hold => term.execute(holdCommand(hold, 'remove'), CLUSTER)))
-}
-
-/** Returns the step that waits for deduplication keys. Their hashes name no group to move to. */
-export function deduplicationStep({ store }: { readonly store: Store }): DrainStep {
-  return {
-    stage: 'fenced',
-    async owed(drain) {
-      const ends = holdsOf(store.tables).map(hold => (hold.isForKeys ? hold.untilMs : 0))
-      const seconds = Math.ceil((Math.max(0, ...ends) - store.raft.timeMs()) / 1_000)
-      // A send that the fence rejects writes a hold too.
-      if (seconds <= 0 || drain.state === 'empty' || drain.discards('keys')) return []
-      const reason = `clients look up its keys for another ${seconds} s: wait, or use --discard keys`
-      return [{ kind: 'deduplication windows', subject: '', count: 1, action: 'wait', reason }]
-    }
-  }
 }

@@ -16,7 +16,7 @@ type Needs = Pick<
   | 'topics'
   | 'stats'
   | 'otherGroups'
-  | 'sendHolds'
+  | 'sendPauses'
   | 'storeHost'
 >
 

@@ -14,7 +14,7 @@ type Needs = Pick<
   | 'topics'
   | 'stats'
   | 'otherGroups'
-  | 'sendHolds'
+  | 'sendPauses'
   | 'storeHost'
 >
 

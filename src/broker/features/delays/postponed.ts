@@ -13,7 +13,7 @@ type Needs = Pick<
   | 'topics'
   | 'stats'
   | 'otherGroups'
-  | 'sendHolds'
+  | 'sendPauses'
   | 'storeHost'
 >
 

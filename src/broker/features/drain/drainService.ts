@@ -24,9 +24,10 @@ import type { Handler, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { FENCED } from '../../produce/validation/index.ts'
 import { headOf } from '../accounts/audit/auditLog.ts'
-import { adoptReaders, readersOf, readersStep } from '../backlogs/readers.ts'
+import { adoptReaders, readersOf } from '../backlogs/readers.ts'
 import { clusterStep, metadataStep } from './preconditions.ts'
 import { BROADCAST, COPIED, FILTERED, QueuedStep } from './queuedStep.ts'
+import { readersStep } from './readersStep.ts'
 import { DISCARDED, MOVED, Round } from './round.ts'
 import type { DrainStep } from './step.ts'
 import { TOPICS } from './topics/topicsStep.ts'
@@ -66,9 +67,8 @@ export class DrainService implements Feature<AdminContext> {
   #isEmpty: boolean = false
   readonly #broker: AdminContext
   readonly #cluster: DrainStep
-  readonly #readers: DrainStep
   readonly #queued: QueuedStep
-  readonly #ofFeatures: () => readonly DrainStep[]
+  readonly #steps: readonly DrainStep[]
   readonly #rounds = new Mutex()
   readonly #recounts = new Mutex()
   #watched: LeaderTerm | null = null
@@ -79,12 +79,11 @@ export class DrainService implements Feature<AdminContext> {
   /** End of the log at the last recount. */
   #countedPosition = -1
 
-  constructor(broker: AdminContext, steps: () => readonly DrainStep[]) {
+  constructor(broker: AdminContext, steps: readonly DrainStep[]) {
     this.#broker = broker
-    this.#ofFeatures = steps
     this.#cluster = clusterStep(broker)
-    this.#readers = readersStep(broker)
-    this.#queued = new QueuedStep(broker, topic => steps().some(step => step.ownsTopic?.(topic)))
+    this.#queued = new QueuedStep(broker, topic => steps.some(step => step.ownsTopic?.(topic)))
+    this.#steps = [readersStep(broker), ...steps, this.#queued, metadataStep]
   }
 
   lead(term: LeaderTerm): void {
@@ -100,7 +99,7 @@ export class DrainService implements Feature<AdminContext> {
     return {
       GET_DRAIN_STATUS: async (request, _caller, broker) => {
         const round = new Round(broker, broker.term, request.header.discard)
-        const count = await this.#count(round, [this.#cluster, ...this.#steps()])
+        const count = await this.#count(round, [this.#cluster, ...this.#steps])
         return responseTo(request, {}, this.#status(round, count))
       },
       DRAIN_BROKER_GROUP: async (request, _caller, { term }) => {
@@ -111,7 +110,7 @@ export class DrainService implements Feature<AdminContext> {
         if (this.#isLeaving || ownRecord(broker).state !== 'active')
           return response(ResponseCode.SERVICE_NOT_AVAILABLE, 'it is being drained too')
         const offered = request.decodeBody().groups
-        const leaving = [...offered.keys()].find(topic => broker.sendHolds.isLeaving(topic))
+        const leaving = [...offered.keys()].find(topic => broker.sendPauses.isLeaving(topic))
         if (request.header.handsOver === true && leaving !== undefined)
           return response(
             ResponseCode.SYSTEM_ERROR,
@@ -126,7 +125,7 @@ export class DrainService implements Feature<AdminContext> {
   }
 
   /** Makes an empty group count again before it confirms a write, such as an offset reset. */
-  readonly guarded = (handler: Handler): Handler => {
+  around(handler: Handler): Handler {
     if (handler.receiver !== 'leader' || handler.effect !== 'writes') return handler
     const handleFenced: Handler['handle'] = async (request, caller, broker) => {
       const { term } = this.#broker
@@ -150,10 +149,6 @@ export class DrainService implements Feature<AdminContext> {
   get #isUnpublished(): boolean {
     const { state, version } = ownRecord(this.#broker)
     return state === 'fenced' && UNPUBLISHED.get(this.#broker.store.tables, '') === version
-  }
-
-  #steps(): DrainStep[] {
-    return [this.#readers, ...this.#ofFeatures(), this.#queued, metadataStep]
   }
 
   /** Follows the record. Only a term that has seen the fence pays for a listener. */
@@ -184,7 +179,7 @@ export class DrainService implements Feature<AdminContext> {
     const round = new Round(this.#broker, term, discard)
     const count = await this.#count(round, [this.#cluster])
     const mayMove = round.version === version && round.state !== 'empty' && isSettled(count)
-    const due = this.#steps().filter(({ stage }) => round.isFenced || stage === 'writable')
+    const due = this.#steps.filter(({ stage }) => round.isFenced || stage === 'writable')
     if (mayMove && !round.isFenced) await this.#clearCancelled(term)
     else if (mayMove && discard !== undefined)
       await term.execute(DISCARDED.put('', discard), CLUSTER)
@@ -196,7 +191,7 @@ export class DrainService implements Feature<AdminContext> {
     const arrivals = this.#arrivals
     await this.#count(round, due, count)
     if (mayMove && advances && isSettled(count)) await this.#advance(round, arrivals)
-    const later = this.#steps().filter(step => !due.includes(step))
+    const later = this.#steps.filter(step => !due.includes(step))
     await this.#count(round, later, count)
     await this.#recount(term)
     if (ownRecord(this.#broker).state === 'empty')
@@ -237,7 +232,7 @@ export class DrainService implements Feature<AdminContext> {
       const round = new Round(broker, term)
       const { endPosition } = broker.store.lookups
       if (round.state !== 'empty' || endPosition === this.#countedPosition) return
-      const count = await this.#count(round, this.#steps())
+      const count = await this.#count(round, this.#steps)
       if (isSettled(count)) this.#countedPosition = endPosition
       if (count.debts.length === 0) return
       const { kind, subject } = count.debts[0]!

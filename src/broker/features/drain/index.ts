@@ -1,8 +1,33 @@
-export { addedTopics } from '../backlogs/addedTopics.ts'
-export { keptBacklogs } from '../backlogs/keptBacklogs.ts'
-export { DrainService } from './drainService.ts'
-export { movedMessages } from './movedMessages.ts'
-export { movedOwners } from './owners.ts'
-export { scheduledStep } from './scheduledStep.ts'
-export { adoption } from './topics/adoption.ts'
-export { TopicsStep } from './topics/topicsStep.ts'
+import type { AdminContext } from '../../admin/context.ts'
+import type { Feature } from '../../core/feature.ts'
+import type { CompletionService } from '../completion/index.ts'
+import type { TimerService } from '../timers/index.ts'
+import { stepObserver } from './atomicSteps.ts'
+import { DrainService } from './drainService.ts'
+import { deduplicationStep, recurringJobsStep, transactionsStep } from './featureSteps.ts'
+import { movedMessages } from './movedMessages.ts'
+import { movedOwners } from './owners.ts'
+import { scheduledStep } from './scheduledStep.ts'
+import { adoption } from './topics/adoption.ts'
+import { TopicsStep } from './topics/topicsStep.ts'
+
+/** Returns the features that drain this broker group, and that take over from a draining one. */
+export function drain(
+  broker: AdminContext,
+  timers: TimerService,
+  completions: CompletionService
+): Feature<AdminContext>[] {
+  const { store } = broker
+  const topics = new TopicsStep(broker)
+  const owners = movedOwners(broker)
+  const service = new DrainService(broker, [
+    deduplicationStep(store),
+    transactionsStep(store),
+    recurringJobsStep(store),
+    scheduledStep(broker, timers),
+    topics,
+    owners
+  ])
+  completions.observer = stepObserver(() => broker.admission.state.rejectSends !== null)
+  return [movedMessages(broker), topics, adoption(broker, () => topics.offers++), owners, service]
+}

@@ -1,8 +1,9 @@
 import { type Debt, liteTopicOf } from '../../../protocol/index.ts'
 import type { AdminContext } from '../../admin/context.ts'
 import type { Yielder } from '../../core/largeResponses.ts'
+import { storedMessages } from '../../core/storedMessages.ts'
 import { isAwaited } from '../backlogs/readers.ts'
-import { type Drain, storedMessages } from './step.ts'
+import type { Drain } from './step.ts'
 
 const ALL = '%LMQ%*'
 

@@ -165,7 +165,7 @@ async function storeMoved(
       topic === MARKERS_TOPIC
         ? markerRecord(properties.get(MessageProperty.KEYS) ?? '', storeHost)
         : copyForTopic(stored, topic, presentQueue(broker, topic, queueId), storeHost)
-    if (broker.sendHolds.isQueueClosed(topic, input.queueId))
+    if (broker.sendPauses.isQueueClosed(topic, input.queueId))
       return response(ResponseCode.SERVICE_NOT_AVAILABLE, `a queue of ${topic} has moved`)
     pushTo(inputs, idOf(message), { ...input, original: undefined })
   }

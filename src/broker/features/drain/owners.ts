@@ -2,12 +2,12 @@ import { RequestCode, ResponseCode, requestOf, response } from '../../../protoco
 import { CLUSTER } from '../../../store/index.ts'
 import type { AdminContext } from '../../admin/context.ts'
 import type { Feature } from '../../core/feature.ts'
-import type { Drain } from './step.ts'
+import type { Drain, DrainStep } from './step.ts'
 
 const NAMES_PER_REQUEST = 1_000
 
 /** Hands over the owners of topics and groups. Otherwise their next user would be charged. */
-export function movedOwners(broker: AdminContext): Feature<AdminContext> {
+export function movedOwners(broker: AdminContext): DrainStep & Feature<AdminContext> {
   async function move(drain: Drain): Promise<void> {
     for (const kind of ['topics', 'groups'] as const) {
       const all = [...(broker.quotas.storage?.[kind].all ?? [])]
@@ -19,7 +19,9 @@ export function movedOwners(broker: AdminContext): Feature<AdminContext> {
     }
   }
   return {
-    drain: [{ stage: 'writable', owed: async () => [], move }],
+    stage: 'writable',
+    owed: async () => [],
+    move,
     handlers: () => ({
       async ADOPT_OWNERS(request, _caller, { term, quotas }) {
         const { kind, owners } = request.decodeBody()

@@ -24,16 +24,12 @@ import {
 } from '../../../store/index.ts'
 import type { AdminContext } from '../../admin/context.ts'
 import { Yielder } from '../../core/largeResponses.ts'
-import {
-  exchangeReaders,
-  firstUnfiltered,
-  isBroadcasting,
-  type Readers,
-  readersOf
-} from '../backlogs/readers.ts'
+import { storedMessages } from '../../core/storedMessages.ts'
+import { firstUnfiltered, isBroadcasting, type Readers, readersOf } from '../backlogs/readers.ts'
 import { LightDebts } from './lightBacklogs.ts'
 import { copyToDestinations, isCreatedOnDemand } from './movedMessages.ts'
-import { batchesOf, type Drain, type DrainStep, storedMessages } from './step.ts'
+import { exchangeReaders } from './readersStep.ts'
+import { batchesOf, type Drain, type DrainStep } from './step.ts'
 
 /** Offsets up to which queues were copied to other groups, by `topic@queueId`. */
 export const COPIED = new ValueMap('drainCopied', NUMBER_VALUES)

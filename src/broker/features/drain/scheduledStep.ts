@@ -13,8 +13,9 @@ import { isReplacedRetry, relocatedMarker, unreadableError } from '../deduplicat
 import { DelayLevels, delayedCount } from '../delays/index.ts'
 import { readPending, relocatedTimerMessage } from '../pending/delivery.ts'
 import { recordMovedTimers, type TimerService } from '../timers/index.ts'
+import { DEFERRED_UNTIL } from './atomicSteps.ts'
 import { copyToDestinations } from './movedMessages.ts'
-import { batchesOf, DEFERRED_UNTIL, type Drain, type DrainStep } from './step.ts'
+import { batchesOf, type Drain, type DrainStep } from './step.ts'
 
 const SCHEDULED = 'scheduled messages and retries'
 const TIMERS_PER_CLAIM = 256

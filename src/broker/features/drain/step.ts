@@ -1,35 +1,18 @@
-/** The interface between features and the drain of their broker group (src/broker/features/drain). */
-import {
-  type Debt,
-  type Discardable,
-  decodeStoredMessages,
-  encodeProperties,
-  type GroupState,
-  MessageProperty,
-  PROPERTIES_BYTES_MAX,
-  type RemotingCommand,
-  type StoredMessage,
-  SystemTopic,
-  type TopicRouteData
+/** The interface between a drain and its steps. */
+import type {
+  Debt,
+  Discardable,
+  GroupState,
+  RemotingCommand,
+  StoredMessage,
+  TopicRouteData
 } from '../../../protocol/index.ts'
-import {
-  type Command,
-  type MessageInput,
-  type QueueRef,
-  REPAIR_TIMEOUT_MS,
-  type Store,
-  type TopicSettings
-} from '../../../store/index.ts'
+import type { Command, QueueRef, TopicSettings } from '../../../store/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 
-const READ_MESSAGES = 32
 /** A batch for another group ends with the message that reaches one of these. */
 const BATCH_MESSAGES = 256
 const BATCH_BYTES = 1024 * 1024
-/** Property of `deferredForDrain`. It has the due time, so it is void in a forwarded message. */
-export const DEFERRED_UNTIL = 'DRAIN_DEFERRED_UNTIL'
-/** Outlasts a failover between the copy of a timer and its removal, ms. */
-const DEFERRAL_MS = 60_000
 
 /** Counts and moves one kind of a group's debts. It keeps its progress in the log. */
 export interface DrainStep {
@@ -87,48 +70,4 @@ export async function* batchesOf(
     bytes = 0
   }
   if (batch.length > 0) yield batch
-}
-
-/** Returns the messages of a queue from `first` to before `end`, without cancelled ones. */
-export async function* storedMessages(
-  { reader }: Store,
-  { topic, queueId }: QueueRef,
-  first: number,
-  end: number
-): AsyncGenerator<StoredMessage, undefined> {
-  for (let offset = first; offset < end; ) {
-    const pull = reader.pull({
-      topic,
-      queueId,
-      offset,
-      maxMessages: READ_MESSAGES,
-      tagHashes: null,
-      repairTimeoutMs: REPAIR_TIMEOUT_MS
-    })
-    const { chunks, nextBeginOffset, status } = pull instanceof Promise ? await pull : pull
-    for (const message of decodeStoredMessages(Buffer.concat(chunks)))
-      if (message.queueOffset < end) yield message
-    if (nextBeginOffset <= offset) {
-      if (status === 'OFFSET_OVERFLOW_ONE') return
-      throw new Error(`${topic}/${queueId} cannot be read at offset ${offset}: ${status}`)
-    }
-    offset = nextBeginOffset
-  }
-}
-
-/**
- * Returns a new message as a timer, which the drain delivers at another group at once. It becomes
- * due here only if the drain has stopped. Returns the message itself if its properties are full.
- */
-export function deferredForDrain(message: MessageInput): MessageInput {
-  const dueMs = String(message.bornTimestamp + DEFERRAL_MS)
-  const added = new Map<string, string>([
-    [MessageProperty.REAL_TOPIC, message.topic],
-    [MessageProperty.REAL_QID, String(message.queueId)],
-    [DEFERRED_UNTIL, dueMs],
-    [MessageProperty.TIMER_DELIVER_MS, dueMs]
-  ])
-  const properties = Buffer.concat([message.properties, encodeProperties(added)])
-  if (properties.length > PROPERTIES_BYTES_MAX) return message
-  return { ...message, topic: SystemTopic.TIMER, queueId: 0, properties, lmqNamesAt: -1 }
 }

@@ -12,11 +12,11 @@ import type { CoreContext } from '../../core/context.ts'
 import { awaitsDeletion, deletedTopicOf } from '../../core/deletedTopics.ts'
 import type { AppendResult, LeaderTerm } from '../../core/leaderTerm.ts'
 import { storedBytes } from '../../core/stats/index.ts'
-import type { SendHolds } from '../forwarding/sendPauses.ts'
+import type { SendPauses } from '../forwarding/sendPauses.ts'
 
 /** The parts of a broker that due work needs. */
 export interface DueContext extends Pick<CoreContext, 'platform' | 'logger' | 'store' | 'stats'> {
-  readonly sendHolds: Pick<SendHolds, 'isQueueClosed'>
+  readonly sendPauses: Pick<SendPauses, 'isQueueClosed'>
 }
 
 /** Interval for polling an entry whose outcome is unknown, in ms. */
@@ -87,7 +87,7 @@ function append(
   if (messages.length === 0)
     return awaitOutcome(broker, term, messages, mark, options, execute(term, mark))
   // The logical queue has moved since the message was built. A later attempt sends it there.
-  if (messages.some(({ topic, queueId }) => broker.sendHolds.isQueueClosed(topic, queueId)))
+  if (messages.some(({ topic, queueId }) => broker.sendPauses.isQueueClosed(topic, queueId)))
     return 'busy'
   // Pending messages that fill the disk can leave it only by being delivered.
   const { retention, diskUsage } = broker.store

@@ -1,11 +1,11 @@
 import type { ProduceContext } from '../../produce/context.ts'
 import type { OtherGroups } from './otherGroups.ts'
-import type { SendHolds } from './sendPauses.ts'
+import type { SendPauses } from './sendPauses.ts'
 
 /** The services of the features whose topics or queues can move to other broker groups. */
 export interface ForwardingContext extends ProduceContext {
   /** Connections to the other broker groups of the cluster. */
   readonly otherGroups: OtherGroups
   /** The topics whose sends wait. */
-  readonly sendHolds: SendHolds
+  readonly sendPauses: SendPauses
 }

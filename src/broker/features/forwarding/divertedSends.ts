@@ -13,23 +13,23 @@ import { forwardRejection } from '../accounts/steering.ts'
 import type { ForwardingContext } from './context.ts'
 import { forwardToOwner } from './forward.ts'
 
-/** A held send is rejected before its producer's default timeout of 3 s, ms. */
-const HELD_MS_MAX = 2_000
+/** A paused send is rejected before its producer's default timeout of 3 s, ms. */
+const PAUSED_MS_MAX = 2_000
 
-/** Makes sends wait while their topic is held, and follow it once it has moved to another group. */
+/** Makes sends wait while their topic is paused, and follow it once it has moved to another group. */
 export function divertedSends(
   broker: ForwardingContext,
   { stages, properties }: SendValidator
 ): SendStage {
-  const { sendHolds, platform, gate } = broker
-  sendHolds.onChange = () => stages.refresh()
+  const { sendPauses, platform, gate } = broker
+  sendPauses.onChange = () => stages.refresh()
   return {
-    appliesTo: topic => sendHolds.isDiverted(topic),
+    appliesTo: topic => sendPauses.isDiverted(topic),
     async divert(send: PendingSend, topic: TopicSettings): Promise<RemotingCommand | null> {
       const { request } = send
-      const hold = sendHolds.get(topic.topicName)
-      if (hold !== undefined) {
-        if (await settlesWithin(platform.clock, HELD_MS_MAX, hold.released)) return await send.run()
+      const pause = sendPauses.get(topic.topicName)
+      if (pause !== undefined) {
+        if (await settlesWithin(platform.clock, PAUSED_MS_MAX, pause.ended)) return await send.run()
         // The producer of a one-way send would not learn of a rejection.
         return isOneway(request) ? await send.run() : send.rejected(FENCED)
       }

@@ -14,7 +14,7 @@ import type { MessageInput, StaticTopic } from '../../../store/index.ts'
 import type { ForwardingContext } from './context.ts'
 import { FORWARDED_FROM, FORWARDER_GROUP } from './lateArrivals.ts'
 
-type Needs = Pick<ForwardingContext, 'logger' | 'config' | 'topics' | 'otherGroups' | 'sendHolds'>
+type Needs = Pick<ForwardingContext, 'logger' | 'config' | 'topics' | 'otherGroups' | 'sendPauses'>
 
 /**
  * Response codes of a group that has stored the message; RocketMQ's codes indicate which guarantee
@@ -43,9 +43,9 @@ export async function forwardIfQueueMoved(
   pendingPosition: number,
   broker: Needs
 ): Promise<MessageInput | null> {
-  const holds = broker.sendHolds
-  while (holds.get(message.topic)?.isSealed === true) await holds.get(message.topic)!.released
-  if (!broker.sendHolds.isQueueClosed(message.topic, message.queueId)) return message
+  const pauses = broker.sendPauses
+  while (pauses.get(message.topic)?.isSealed === true) await pauses.get(message.topic)!.ended
+  if (!broker.sendPauses.isQueueClosed(message.topic, message.queueId)) return message
   const topic = broker.topics.find(message.topic) as StaticTopic
   const { brokerName } = broker.config.settings
   const owners = topic.successor === undefined ? ownersOf(topic, brokerName) : undefined

@@ -15,8 +15,9 @@ import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { epochName } from '../../metadata/offsets/index.ts'
 import type { SendRejection } from '../../produce/validation/index.ts'
 import type { DeliveryContext } from '../delivery/context.ts'
+import { homeRejection } from './movedHomes.ts'
 import { gatewayValues, needsExactUsage, sessionCapacity } from './quotas.ts'
-import { homeRejection, readValues } from './values.ts'
+import { readValues } from './values.ts'
 
 /**
  * Maximum characters of conflicting values in one response; further changes are left unprocessed.

@@ -14,10 +14,11 @@ import { isOnDisk, type StoreTables, type ValuePage } from '../../../store/index
 import type { Handlers } from '../../core/handler.ts'
 import type { DeliveryContext } from '../delivery/context.ts'
 import { filterSeek } from './filterSeek.ts'
+import { homeRejection } from './movedHomes.ts'
 import type { GatewayPops } from './pops.ts'
 import { gatewayValues, READ_BYTES_MAX } from './quotas.ts'
 import { untilLogApplied } from './untilLogApplied.ts'
-import { homeRejection, readValues } from './values.ts'
+import { readValues } from './values.ts'
 
 /** A value that is read exists as a record, as text, as JSON, and in the response. */
 const COPIES = 4

@@ -43,17 +43,17 @@ import {
 import type { DeliveryContext } from '../delivery/context.ts'
 import { storeOnce } from '../due/index.ts'
 import { queueFor } from '../forwarding/queues.ts'
+import { untilWritable } from './backpressure.ts'
 import { applyChanges, commandOf, rejectionEntry } from './changes.ts'
 import { deniedMessages } from './deniedMessages.ts'
 import type { GatewayPops } from './pops.ts'
 import { type GatewayQuotas, sessionCapacity } from './quotas.ts'
 import { Senders } from './senders.ts'
 import { untilLogApplied } from './untilLogApplied.ts'
-import { untilWritable } from './values.ts'
 
 type Needs = Pick<
   DeliveryContext,
-  'platform' | 'config' | 'store' | 'term' | 'logger' | 'topics' | 'sendHolds' | 'stats' | 'quotas'
+  'platform' | 'config' | 'store' | 'term' | 'logger' | 'topics' | 'sendPauses' | 'stats' | 'quotas'
 >
 
 /**
@@ -329,7 +329,7 @@ class GatewayRequest {
     if ('remark' in topic) return topic
     const { validator } = this.#path
     const { properties, bornHost, body } = message
-    if (this.#broker.sendHolds.isDiverted(topic)) return MOVED
+    if (this.#broker.sendPauses.isDiverted(topic)) return MOVED
     // Remoting clients check this permission themselves.
     if ((topic.perm & TopicPerm.write) === 0) return forbidden(topic.topicName)
     // MQTT bodies may be empty.

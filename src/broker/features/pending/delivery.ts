@@ -28,7 +28,7 @@ import { presentQueue } from '../forwarding/queues.ts'
 
 type Needs = Pick<
   ForwardingContext,
-  'logger' | 'config' | 'store' | 'topics' | 'otherGroups' | 'sendHolds' | 'storeHost'
+  'logger' | 'config' | 'store' | 'topics' | 'otherGroups' | 'sendPauses' | 'storeHost'
 >
 
 const REAL_TOPIC_NAME = Buffer.from(MessageProperty.REAL_TOPIC)
@@ -100,7 +100,7 @@ export async function deliveryAt(
       return cancelledMarker({ topic: message.topic, messageId }, broker.storeHost)
     }
     const finished = finish(message, stored)
-    if (!broker.sendHolds.isQueueClosed(finished.topic, finished.queueId)) return finished
+    if (!broker.sendPauses.isQueueClosed(finished.topic, finished.queueId)) return finished
     return await forwardIfQueueMoved(finished, physicalOffset, broker)
   }
   broker.logger.warn('LMQ3064: Delayed message dropped: it names no topic', { physicalOffset })

@@ -28,7 +28,7 @@ type Needs = Pick<
   | 'topics'
   | 'stats'
   | 'otherGroups'
-  | 'sendHolds'
+  | 'sendPauses'
   | 'storeHost'
 >
 

@@ -15,7 +15,7 @@ type Needs = Pick<
   | 'topics'
   | 'stats'
   | 'otherGroups'
-  | 'sendHolds'
+  | 'sendPauses'
   | 'storeHost'
 >
 

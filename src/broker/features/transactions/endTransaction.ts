@@ -112,7 +112,7 @@ async function applyDecision(
   let message = end.commits && isOpen ? committedMessage(half, broker) : null
   if (
     message !== null &&
-    broker.sendHolds.isQueueClosed(message.topic, message.queueId) &&
+    broker.sendPauses.isQueueClosed(message.topic, message.queueId) &&
     !isDeleted()
   )
     message = await forwardIfQueueMoved(message, physicalOffset, broker)

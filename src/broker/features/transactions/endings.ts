@@ -5,7 +5,7 @@ import type { ScheduleContext } from '../pending/context.ts'
 
 type Needs = Pick<
   ScheduleContext,
-  'platform' | 'logger' | 'config' | 'store' | 'term' | 'topics' | 'sendHolds' | 'stats'
+  'platform' | 'logger' | 'config' | 'store' | 'term' | 'topics' | 'sendPauses' | 'stats'
 >
 
 /** Pause between attempts while the log is busy, ms. */

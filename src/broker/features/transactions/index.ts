@@ -25,17 +25,6 @@ export function transactions(
     send: halfSends(broker),
     lead: term => term.hold(new TransactionChecks(broker, term, endings)),
     pinned: pinnedHalfMessages(broker),
-    // They cannot move: a producer ends a transaction by its position in this log.
-    drain: [
-      {
-        stage: 'fenced',
-        async owed() {
-          const count = broker.store.tables.transactions.size
-          const reason = 'a producer of their group must commit them or roll them back'
-          return [{ kind: 'open transactions', subject: '', count, action: 'wait', reason }]
-        }
-      }
-    ],
     metrics: families => transactionMetrics(broker, families)
   }
 }

@@ -24,7 +24,7 @@ type Needs = Pick<
   | 'store'
   | 'producers'
   | 'topics'
-  | 'sendHolds'
+  | 'sendPauses'
   | 'stats'
   | 'gate'
   | 'storeHost'

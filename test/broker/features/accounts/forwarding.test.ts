@@ -1,7 +1,7 @@
 // tier: thorough (simulates a cluster for each test)
 /** Requests that one broker group forwards to another, under access control. */
 import t from 'tap'
-import { storedMessages } from '../../../../src/broker/features/drain/step.ts'
+import { storedMessages } from '../../../../src/broker/core/storedMessages.ts'
 import type { Broker } from '../../../../src/broker/index.ts'
 import { Admin, connect } from '../../../../src/client/index.ts'
 import {

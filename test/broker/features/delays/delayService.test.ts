@@ -79,7 +79,7 @@ class Fixture {
       topics: {
         presentQueue: (_topic: string, queueId: number) => queueId
       },
-      sendHolds: { isQueueClosed: () => false }
+      sendPauses: { isQueueClosed: () => false }
     }
     const term = nextTerm(broker)
     return { service: new DelayLevels(broker as never, term), term }

@@ -154,7 +154,7 @@ class Fixture {
         ensureDeadLetter: async () => ({ topicName: '%DLQ%G' }),
         presentQueue: () => 0
       },
-      sendHolds: { isQueueClosed: () => false }
+      sendPauses: { isQueueClosed: () => false }
     }
     this.#broker = broker as never
     this.term = nextTerm(broker)

@@ -118,7 +118,7 @@ class Fixture {
       topics: {
         presentQueue: (_topic: string, queueId: number) => queueId
       },
-      sendHolds: { isQueueClosed: () => false },
+      sendPauses: { isQueueClosed: () => false },
       logger: silentLogger,
       stats: { put: () => {} }
     }

@@ -25,13 +25,16 @@ import { unreadableError } from '../../deduplication/markers.ts'
 import { copyForTopic } from '../../pending/delivery.ts'
 import { encodeMoved, storeInEntries } from '../movedMessages.ts'
 
-/** Returns the feature that takes over the topics of draining groups. */
-export function adoption(broker: AdminContext): Feature<AdminContext> {
+/**
+ * Returns the feature that takes over the topics of draining groups. Calls `onOffer` for a topic
+ * whose sends another group has paused.
+ */
+export function adoption(broker: AdminContext, onOffer: () => void): Feature<AdminContext> {
   const mutex = new KeyedMutex()
   return {
     handlers: () => ({
       ADOPT_TOPIC: (request, caller, { term }) =>
-        mutex.run(request.header.topic, () => adopt(broker, term, request, caller)),
+        mutex.run(request.header.topic, () => adopt(broker, term, request, caller, onOffer)),
       STORE_MOVED_VALUES: (request, _caller, { term }) =>
         mutex.run(request.header.topic, () => storeValues(broker, term, request))
     })
@@ -42,7 +45,8 @@ async function adopt(
   broker: AdminContext,
   term: LeaderTerm,
   request: RequestOf<'ADOPT_TOPIC'>,
-  caller: Caller
+  caller: Caller,
+  onOffer: () => void
 ): Promise<RemotingCommand> {
   const { store, topics, registration } = broker
   const { topic: name, opens, repeats = 1, replaces } = request.header
@@ -55,7 +59,7 @@ async function adopt(
   const present = topics.find(name)
   const problem = present === undefined ? null : adoptionProblem(broker, present, offered)
   if (problem !== null) return response(ResponseCode.SYSTEM_ERROR, `${name} ${problem}`)
-  if (opens === undefined) broker.sendHolds.offers += 1
+  if (opens === undefined) onOffer()
   const wasOpen = present !== undefined && (present.perm & TopicPerm.write) !== 0
   const isPrepared =
     present?.writeQueueNums === offered.writeQueueNums && present.successor === undefined
@@ -94,12 +98,12 @@ async function adopt(
 }
 
 function adoptionProblem(
-  { sendHolds }: AdminContext,
+  { sendPauses }: AdminContext,
   present: TopicSettings,
   offered: TopicSettings
 ): string | null {
   const { topicName, successor, attributes } = present
-  if (sendHolds.isLeaving(topicName)) return 'is leaving that group too'
+  if (sendPauses.isLeaving(topicName)) return 'is leaving that group too'
   if (topicKindOf(present) !== topicKindOf(offered)) return 'is of another kind there'
   // Keys that were deleted since would return.
   return successor !== undefined && isCompacted(attributes)
@@ -109,12 +113,12 @@ function adoptionProblem(
 
 /** Stores the values whose keys have no newer message. Sends wait until they are stored. */
 function storeValues(
-  { store, topics, sendHolds, storeHost }: AdminContext,
+  { store, topics, sendPauses, storeHost }: AdminContext,
   term: LeaderTerm,
   { header: { topic, position }, body }: RequestOf<'STORE_MOVED_VALUES'>
 ): Promise<RemotingCommand> {
-  return sendHolds.during([topic], async hold => {
-    hold.isSealed = true
+  return sendPauses.during([topic], async pause => {
+    pause.isSealed = true
     await term.barrier(CLUSTER)
     // Only a checkpoint changes the table of keys.
     await store.checkpoint()

@@ -13,11 +13,13 @@ import {
 import type { TopicSettings } from '../../../../store/index.ts'
 import type { AdminContext } from '../../../admin/context.ts'
 import { Yielder } from '../../../core/largeResponses.ts'
+import { storedMessages } from '../../../core/storedMessages.ts'
 import { firstUnfiltered, readersOf } from '../../backlogs/readers.ts'
 import { retryTopicsOfPop } from '../../failed/retryNames.ts'
 import { unclaimedLiteMessages } from '../../lite/index.ts'
+import { isLinked } from '../atomicSteps.ts'
 import { isCreatedOnDemand } from '../movedMessages.ts'
-import { type Drain, storedMessages } from '../step.ts'
+import type { Drain } from '../step.ts'
 import { isWritable, routesAt } from './routes.ts'
 
 /** A topic that needs another group. */
@@ -75,9 +77,7 @@ async function planOf(
   const hasValues = isCompacted(topic.attributes) && storedCount(broker, name) > 0
   const isStatic = topic.mapping !== undefined
   const isOrdered =
-    isStatic ||
-    isOrderedForAll(broker, topic) ||
-    groups.some(group => isOrderly(broker, topic, group))
+    isStatic || isOrderedForAll(topic) || groups.some(group => isOrderly(broker, topic, group))
   // Such topics stay together, because an atomic step needs both of its topics in one group.
   const plan: Plan = { topic, groups, isOrdered, to: drain.targets[0]!, obstacle: null }
   if (isOrdered && isUnread(broker, drain, plan))
@@ -156,8 +156,8 @@ export function isUnread(broker: AdminContext, drain: Drain, { topic, groups }: 
   )
 }
 
-function isOrderedForAll({ sendHolds }: AdminContext, topic: TopicSettings): boolean {
-  return keepsOrder(topic) || sendHolds.linked.has(topic)
+function isOrderedForAll(topic: TopicSettings): boolean {
+  return keepsOrder(topic) || isLinked(topic)
 }
 
 /** Returns whether a group consumes in order, which an ordinary topic does not declare. */
@@ -176,7 +176,7 @@ function isOrderly(
   return groups.find(group)?.['consumeMessageOrderly'] === true
 }
 
-/** Resolves to the backlogs that hold an ordered topic back. Blocking retries are among them. */
+/** Resolves to the backlogs that delay the move of an ordered topic. Blocking retries are among them. */
 export async function backlogsOf(
   broker: AdminContext,
   { topic, groups }: Plan
@@ -187,7 +187,7 @@ export async function backlogsOf(
   const liteGroups = groups.filter(group => modes.forGroup(name, group).subQueues !== undefined)
   const backlogs: Backlog[] = []
   for (const group of groups) {
-    if (!isOrderedForAll(broker, topic) && !isOrderly(broker, topic, group)) continue
+    if (!isOrderedForAll(topic) && !isOrderly(broker, topic, group)) continue
     const mode = modes.forGroup(name, group)
     const hasOffsets = (mode.keyOrder ?? mode.subQueues) === undefined
     for (const retries of hasOffsets ? retryTopicsOfPop(name, group, broker) : [])

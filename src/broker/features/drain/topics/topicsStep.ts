@@ -17,9 +17,11 @@ import { topicConfigOf } from '../../../admin/requests/topicSettings.ts'
 import type { Feature } from '../../../core/feature.ts'
 import type { LeaderTerm } from '../../../core/leaderTerm.ts'
 import { Placements } from '../../clusterMetadata/placements.ts'
-import { exchangeReaders, readersOf } from '../../backlogs/readers.ts'
+import { readersOf } from '../../backlogs/readers.ts'
 import { unreadableError } from '../../deduplication/markers.ts'
+import { isLinked } from '../atomicSteps.ts'
 import { encodeMoved } from '../movedMessages.ts'
+import { exchangeReaders } from '../readersStep.ts'
 import { Round } from '../round.ts'
 import { batchesOf, type Drain, type DrainStep } from '../step.ts'
 import { backlogsOf, isUnread, type Plan, plansOf } from './plans.ts'
@@ -27,10 +29,10 @@ import { awaitRoutes, isWritable, replaceInOrderConf, routesAt } from './routes.
 
 export const TOPICS = 'topics'
 const KEYS = 'compacted keys'
-/** The first hold is shorter than a send can wait. Each one that fails doubles the next, ms. */
-const HOLD_MS = 1_500
-/** The longest hold, ms. None begins while a consumer is further behind. */
-const HOLD_MS_MAX = 12_000
+/** The first pause is shorter than a send can wait. Each one that fails doubles the next, ms. */
+const PAUSE_MS = 1_500
+/** The longest pause, ms. None begins while a consumer is further behind. */
+const PAUSE_MS_MAX = 12_000
 const POLL_MS = 50
 /** Interval at which a leader continues the moves that no command attends to, ms. */
 const RESUME_MS = 1_000
@@ -40,21 +42,22 @@ const VALUES_PER_PAGE = 256
  * The drain's step for topics. Each queue of an ordered topic continues as the queue with the same
  * id at one successor:
  *
- *   hold sends ──▶ consumers finish ──▶ log the successor ──▶ switch the route ──▶ copy last values
+ *   pause sends ──▶ consumers finish ──▶ log the successor ──▶ switch the route ──▶ copy last values
  *
  * That log entry is the fence. Before it there is nothing to undo. After it, this group forwards
  * the topic's messages, and its leaders finish the move even if the drain is cancelled.
  */
 export class TopicsStep implements DrainStep, Feature<AdminContext> {
   readonly stage = 'writable'
-  readonly drain: readonly DrainStep[] = [this]
+  /** Number of times that another group has offered a topic during its own pause. */
+  offers = 0
   readonly #broker: AdminContext
   readonly #finishing = new Mutex()
   /** Log positions below which last values are copied. A new leader starts over. */
   readonly #copied = new WeakMap<object, number>()
-  #failedHolds = 0
-  /** Monotonic time before which sends are not held again, ms. */
-  #nextHoldMs = 0
+  #failedPauses = 0
+  /** Monotonic time before which sends are not paused again, ms. */
+  #nextPauseMs = 0
 
   constructor(broker: AdminContext) {
     this.#broker = broker
@@ -99,7 +102,7 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
           group === ''
             ? ['unread lite messages', topicName]
             : ['ordered messages', `${topicName}@${group}`]
-        const remedy = broker.sendHolds.linked.has(plan.topic)
+        const remedy = isLinked(plan.topic)
           ? 'let their chains of atomic steps end'
           : 'let consumers catch up'
         const reason = `their keys move after them: ${remedy}, or use skipAccumulatedMessage`
@@ -114,9 +117,8 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
     if (plans.some(({ obstacle }) => obstacle !== null)) return
     const ordered = plans.filter(({ isOrdered }) => isOrdered)
     // A move to this group could not finish after its topic has left. The others report the moves
-    // that have begun, and later ones change the count, so that no hold waits for a third group.
-    const holds = this.#broker.sendHolds
-    const { offers } = holds
+    // that have begun, and later ones change the count, so that no pause waits for a third group.
+    const { offers } = this
     const names = ordered.map(({ topic }): [string, string[]] => [topic.topicName, []])
     for (const target of drain.targets) await exchangeReaders(drain, target, names, true)
     let created = 0
@@ -126,8 +128,8 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
       if (!plan.isOrdered) created += 1
     })
     if (created > 0) await drain.term.execute(drain.moved(TOPICS, created), CLUSTER)
-    const mayHold = ordered.length > 0 && (await this.#mayHold(ordered))
-    if (mayHold && holds.offers === offers && drain.hasTime())
+    const mayPause = ordered.length > 0 && (await this.#mayPause(ordered))
+    if (mayPause && this.offers === offers && drain.hasTime())
       await this.#handOver(drain, ordered).finally(() => this.lead(drain.term))
     await this.#finishAll(drain)
   }
@@ -153,11 +155,11 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
     return responseHeader(RequestCode.ADOPT_TOPIC, await drain.request(to, command)).position
   }
 
-  /** Resolves to whether a hold is likely to succeed. Order does not depend on this. */
-  async #mayHold(plans: readonly Plan[]): Promise<boolean> {
+  /** Resolves to whether a pause is likely to succeed. Order does not depend on this. */
+  async #mayPause(plans: readonly Plan[]): Promise<boolean> {
     const broker = this.#broker
-    if (broker.platform.clock.monotonicMs() < this.#nextHoldMs) return false
-    const oldestMs = broker.store.storeClock.wallMs() - HOLD_MS_MAX
+    if (broker.platform.clock.monotonicMs() < this.#nextPauseMs) return false
+    const oldestMs = broker.store.storeClock.wallMs() - PAUSE_MS_MAX
     for (const plan of plans)
       if ((await backlogsOf(broker, plan)).some(({ sinceMs }) => sinceMs < oldestMs)) return false
     // The switch will need all name servers.
@@ -165,34 +167,34 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
     return true
   }
 
-  /** Holds all topics at once, because atomic steps may lead from one to another. */
+  /** Pauses all topics at once, because atomic steps may lead from one to another. */
   async #handOver(drain: Drain, plans: readonly Plan[]): Promise<void> {
     const broker = this.#broker
     const {
-      sendHolds,
+      sendPauses,
       platform: { clock }
     } = broker
     const { term } = drain
     const names = plans.map(({ topic }) => topic.topicName)
-    const holdMs = backoffMs(this.#failedHolds++, HOLD_MS, HOLD_MS_MAX)
-    const untilMs = clock.monotonicMs() + holdMs
-    // Two groups whose holds have collided must not try again at the same time.
-    this.#nextHoldMs = untilMs + holdMs + broker.platform.random.below(holdMs)
-    await sendHolds.during(names, async hold => {
+    const pauseMs = backoffMs(this.#failedPauses++, PAUSE_MS, PAUSE_MS_MAX)
+    const untilMs = clock.monotonicMs() + pauseMs
+    // Two groups whose pauses have collided must not try again at the same time.
+    this.#nextPauseMs = untilMs + pauseMs + broker.platform.random.below(pauseMs)
+    await sendPauses.during(names, async sends => {
       const positions = new Map<Plan, number>()
-      // At least one of two groups that hand a topic to each other sees the other's hold.
+      // At least one of two groups that hand a topic to each other sees the other's pause.
       await forEachConcurrently(
         plans,
         async plan => void positions.set(plan, await this.#offer(drain, plan, {}))
       )
       let consumed: Plan[] = []
       for (;;) {
-        hold.isSealed = true
+        sends.isSealed = true
         await term.barrier(CLUSTER)
         consumed = await this.#consumed(drain, plans)
-        // A handler that sends to a held topic cannot finish before that one has moved.
+        // A handler that sends to a paused topic cannot finish before that one has moved.
         if (consumed.length === plans.length || clock.monotonicMs() >= untilMs) break
-        hold.isSealed = false
+        sends.isSealed = false
         // A consumer commits with its next pull, and otherwise only every 5 s.
         for (const name of names) broker.holds.wake(name)
         await pause(clock, POLL_MS)
@@ -221,7 +223,7 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
           await pause(clock, POLL_MS)
         throw error
       }
-      if (consumed.length > 0) this.#failedHolds = this.#nextHoldMs = 0
+      if (consumed.length > 0) this.#failedPauses = this.#nextPauseMs = 0
     })
   }
 
@@ -239,9 +241,9 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
         consumed.push(plan)
     }
     const ready = consumed.filter(({ topic }) => broker.topics.find(topic.topicName) === topic)
-    const isLinked = ({ topic }: Plan): boolean => broker.sendHolds.linked.has(topic)
-    const areLinkedReady = ready.filter(isLinked).length === plans.filter(isLinked).length
-    return ready.filter(plan => areLinkedReady || !isLinked(plan))
+    const hasLinks = ({ topic }: Plan): boolean => isLinked(topic)
+    const areLinkedReady = ready.filter(hasLinks).length === plans.filter(hasLinks).length
+    return ready.filter(plan => areLinkedReady || !hasLinks(plan))
   }
 
   #unfinished(): TopicSettings[] {

@@ -1,0 +1,2 @@
+export { addedTopics } from './addedTopics.ts'
+export { keptBacklogs } from './keptBacklogs.ts'

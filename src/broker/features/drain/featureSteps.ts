@@ -1,0 +1,65 @@
+/** The drain's steps for the state of deduplication, transactions and recurring jobs. */
+import {
+  compareText,
+  decodeProperties,
+  MessageProperty,
+  RequestCode,
+  requestOf
+} from '../../../protocol/index.ts'
+import { CLUSTER, holdsOf, type Store } from '../../../store/index.ts'
+import { type JobDefinition, jobCount, jobNames } from '../cron/jobTable.ts'
+import { Ticker } from '../cron/ticker.ts'
+import type { DrainStep } from './step.ts'
+
+const JOBS = 'recurring jobs'
+
+/** Returns the step that waits for deduplication keys. Their hashes name no group to move to. */
+export function deduplicationStep(store: Store): DrainStep {
+  return {
+    stage: 'fenced',
+    async owed(drain) {
+      const ends = holdsOf(store.tables).map(hold => (hold.isForKeys ? hold.untilMs : 0))
+      const seconds = Math.ceil((Math.max(0, ...ends) - store.raft.timeMs()) / 1_000)
+      // A send that the fence rejects writes a hold too.
+      if (seconds <= 0 || drain.state === 'empty' || drain.discards('keys')) return []
+      const reason = `clients look up its keys for another ${seconds} s: wait, or use --discard keys`
+      return [{ kind: 'deduplication windows', subject: '', count: 1, action: 'wait', reason }]
+    }
+  }
+}
+
+/** Returns the step that waits for transactions. A producer ends one by its position in this log. */
+export function transactionsStep(store: Store): DrainStep {
+  return {
+    stage: 'fenced',
+    async owed() {
+      const count = store.tables.transactions.size
+      const reason = 'a producer of their group must commit them or roll them back'
+      return [{ kind: 'open transactions', subject: '', count, action: 'wait', reason }]
+    }
+  }
+}
+
+/** Returns the step that moves recurring jobs with their next tick. */
+export function recurringJobsStep(store: Store): DrainStep {
+  return {
+    stage: 'fenced',
+    async owed() {
+      return [
+        { kind: JOBS, subject: '', count: jobCount(store.tables), action: 'move', reason: '' }
+      ]
+    },
+    async move(drain) {
+      const copy = async (job: JobDefinition, nextAtMs: number): Promise<void> => {
+        const key = decodeProperties(Buffer.from(job.properties)).get(MessageProperty.SHARDING_KEY)
+        const queue = { topic: job.topic, queueId: Math.max(0, job.queueId) }
+        const { brokerName, queueId } = await drain.destinationOf(queue, key)
+        const body = Buffer.from(JSON.stringify(job.queueId < 0 ? job : { ...job, queueId }))
+        await drain.request(brokerName, requestOf(RequestCode.STORE_MOVED_JOB, { nextAtMs }, body))
+      }
+      for (const name of jobNames(store.tables).sort(compareText))
+        if (drain.hasTime() && (await drain.term.get(Ticker).moveOut(name, copy)))
+          await drain.term.execute(drain.moved(JOBS, 1), CLUSTER)
+    }
+  }
+}
