@@ -103,7 +103,6 @@ export {
   QUEUE_ID_AT,
   QUEUE_OFFSET_AT,
   RESENT_MARK,
-  reconsumeTimesAt,
   STORED_MESSAGE_FIXED_BYTES,
   SYS_FLAG_AT,
   storeHostAt,

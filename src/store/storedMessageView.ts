@@ -18,10 +18,10 @@ import {
   putInt64,
   QUEUE_ID_AT,
   QUEUE_OFFSET_AT,
-  reconsumeTimesAt,
   STORED_MESSAGE_FIXED_BYTES,
   SYS_FLAG_AT,
   setInt64,
+  storeHostBytes,
   storeTimestampAt,
   viewInt64
 } from '../protocol/index.ts'
@@ -148,7 +148,9 @@ export class StoredMessageView {
     if (size < STORED_MESSAGE_FIXED_BYTES || size > end - at)
       return `size ${size}, ${end - at} are left`
     const sysFlag = view.getInt32(at + SYS_FLAG_AT)
-    const bodyLengthAt = at + reconsumeTimesAt(sysFlag) + 12
+    const storeTimeAt = at + storeTimestampAt(sysFlag)
+    // After the store time and host come the number of retries and the half message's position.
+    const bodyLengthAt = storeTimeAt + 8 + storeHostBytes(sysFlag) + 12
     const messageEnd = at + size
     let next = bodyLengthAt + 4
     if (next <= messageEnd) next += view.getUint32(bodyLengthAt)
@@ -167,7 +169,7 @@ export class StoredMessageView {
     this.queueOffset = viewInt64(view, at + QUEUE_OFFSET_AT)
     this.physicalOffset = viewInt64(view, at + PHYSICAL_OFFSET_AT)
     this.sysFlag = sysFlag
-    this.storeTimestamp = viewInt64(view, at + storeTimestampAt(sysFlag))
+    this.storeTimestamp = viewInt64(view, storeTimeAt)
     this.topicStart = topicStart
     this.topicEnd = topicStart + topicBytes
     this.propertiesStart = next

@@ -178,8 +178,9 @@ export class PopCheckpoint implements PopCheckpointRef {
 
   /** Acknowledges a message. Returns false if it was not in flight. */
   take(offset: number): boolean {
-    if (!this.has(offset)) return false
-    this.#unackedBits &= ~(1 << this.#indexOf(offset))
+    const i = this.#indexOf(offset)
+    if (i < 0 || (this.#unackedBits & (1 << i)) === 0) return false
+    this.#unackedBits &= ~(1 << i)
     return true
   }
 
