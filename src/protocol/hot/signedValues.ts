@@ -18,6 +18,8 @@ const SIGNATURE_BYTES = 28
 /** Maximum size of a header's values, and of a body that is copied after them. */
 const VALUES_BYTES_MAX = 40 * 1024
 const COPIED_BYTES_MAX = 16 * 1024
+/** A loop copies a value of up to this size faster than a native call. */
+const LOOPED_BYTES_MAX = 40
 const FIELDS_MAX = 32
 const EMPTY = Buffer.alloc(0)
 
@@ -143,7 +145,8 @@ export class SignedValues extends HotHeader {
     let to = BLOCK_BYTES
     for (let i = 0; i < this.count; i++) {
       const { source, at, length } = this.fields[i]!
-      for (let from = at; from < at + length; from++) input[to++] = source[from]!
+      if (length > LOOPED_BYTES_MAX) to += source.copy(input, to, at, at + length)
+      else for (let from = at; from < at + length; from++) input[to++] = source[from]!
     }
     if (body.length > COPIED_BYTES_MAX)
       return createHmac('sha1', key.text)

@@ -129,7 +129,13 @@ export class AccountUsage {
 
   /** Counts accepted messages. Returns how long their response must be delayed, ms. */
   sent(flow: string, messages: number, bytes: number): number {
-    const nowMs = this.#limitsSends ? this.#host.clock.monotonicMs() : 0
+    if (!this.#limitsSends) {
+      this.sentBytes.total += bytes
+      this.sentMessages.total += messages
+      this.#isSlowed = false
+      return 0
+    }
+    const nowMs = this.#host.clock.monotonicMs()
     this.sentBytes.useFor(flow, bytes, nowMs)
     this.sentMessages.useFor(flow, messages, nowMs)
     this.#isSlowed = this.sentBytes.debtMs(nowMs) + this.sentMessages.debtMs(nowMs) > 0

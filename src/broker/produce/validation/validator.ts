@@ -30,7 +30,6 @@ type Needs = Pick<
 const HOST_BITS_V6 = MessageSysFlag.bornHostV6 | MessageSysFlag.storeHostV6
 const IPV6_HOST_BYTES = 20
 const PERCENT = 0x25
-const SENT_BY_NAME = Buffer.from(`${SENT_BY}\u0001`)
 const SENT_FOR_NAME = Buffer.from(`${SENT_FOR}\u0001`)
 const DEFERRING = Selector.delayLevel | Selector.timer
 const EMPTY = Buffer.alloc(0)
@@ -75,6 +74,8 @@ export class SendValidator {
   #brokerPairs: Buffer
   /** The account that sent the checked message. */
   #account: string | undefined
+  /** The last signer, and its SENT_BY. Sends arrive in runs from one connection. */
+  #signer = { name: '', pair: EMPTY as Buffer }
 
   constructor(broker: Needs) {
     this.#broker = broker
@@ -220,8 +221,13 @@ export class SendValidator {
     const isForOther = usage !== null && usage.name !== signer
     // Brokers pass messages on to other groups as super users, with the SENT_FOR that they have.
     if (isForOther || usage?.isSuper !== true) properties.dropSender()
-    if (signer !== '' && !properties.appendText(SENT_BY_NAME, signer)) return false
+    if (signer !== '' && !properties.append(this.#signerPair(signer))) return false
     return !isForOther || properties.appendText(SENT_FOR_NAME, usage.name)
+  }
+
+  #signerPair(name: string): Buffer {
+    if (name !== this.#signer.name) this.#signer = { name, pair: encodePair(SENT_BY, name) }
+    return this.#signer.pair
   }
 
   /**
