@@ -33,19 +33,20 @@ function replacing(name, filter, codeOf) {
   }
 }
 
-/** Lets the bundler drop the unused modules of `protocol`, which only define values. */
-const PURE_PROTOCOL = {
+/** Lets the bundler drop the unused modules of `protocol` and `platform`: none acts on import. */
+const PURE_MODULES = {
   name: 'pure',
   setup(context) {
     context.onResolve({ filter: /^\./ }, ({ path, resolveDir }) => {
       const file = join(resolveDir, path)
-      return file.includes('/build/src/protocol/') ? { path: file, sideEffects: false } : null
+      const isPure = /\/build\/src\/(protocol|platform)\//.test(file)
+      return isPure ? { path: file, sideEffects: false } : null
     })
   }
 }
 
 const PLUGINS = [
-  PURE_PROTOCOL,
+  PURE_MODULES,
   // Only servers with files and supervised ports use native code, which Deno has to permit.
   replacing('native', /^(koffi|level|@node-rs\/crc32)$/, () => 'module.exports = {}'),
   // Only TLS servers make certificates, and the library would double the client's size.
