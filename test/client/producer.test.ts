@@ -1,6 +1,6 @@
 // tier: default
 import { inflateSync } from 'node:zlib'
-import t from 'tap'
+import t, { type Test } from 'tap'
 import { Producer, type ProducerOptions, PushConsumer } from '../../src/client/index.ts'
 import { pause, silentLogger } from '../../src/platform/index.ts'
 import {
@@ -328,6 +328,50 @@ t.test('a send goes on at the new leader as soon as the name server knows it', a
     held[0]!()
     t.equal((await sending).status, 'SEND_OK')
     t.equal(brokers[1]!.sends.length, 0)
+  })
+})
+
+t.test('the route of a topic that the name server has lost', async t => {
+  t.jobs = 4
+  /** Returns a producer whose route names the first broker, and the template the second. */
+  const afterLoss = async (t: Test) => {
+    const { nameServer, brokers } = await scripted(t, 2)
+    const producer = await start(t, nameServer, { routePollIntervalMs: 100 })
+    await producer.send({ topic: 'T', body: 'x' })
+    Object.assign(nameServer, { topic: '', brokerName: 'new', leader: brokers[1]!.address })
+    return { producer, old: brokers[0]!, recreated: brokers[1]! }
+  }
+  t.test('stays while its broker responds', async t => {
+    const { producer, old, recreated } = await afterLoss(t)
+    const endMs = platform.clock.monotonicMs() + 6_000
+    old.answer = request => (platform.clock.monotonicMs() < endMs ? reject(2) : stored)(request)
+    t.equal((await producer.send({ topic: 'T', body: 'y' })).queue.brokerName, 'b')
+    t.equal(recreated.sends.length, 0)
+  })
+  t.test("gives way to the template's once its broker is gone", async t => {
+    const { producer, old } = await afterLoss(t)
+    await old.server.stop()
+    t.equal((await producer.send({ topic: 'T', body: 'y' })).queue.brokerName, 'new')
+  })
+  t.test('stays if the template has no new broker group', async t => {
+    const { nameServer, brokers } = await scripted(t, 2)
+    nameServer.others.set('c', brokers[1]!.address)
+    const producer = await start(t, nameServer)
+    nameServer.others.clear()
+    await producer.send({ topic: 'T', body: 'x' })
+    Object.assign(nameServer, { topic: '', brokerName: 'c', leader: brokers[1]!.address })
+    await brokers[0]!.server.stop()
+    await t.rejects(producer.send({ topic: 'T', body: 'y' }, { retryWithinMs: 6_000 }))
+    t.equal(brokers[1]!.sends.length, 0)
+  })
+  t.test('gives way for one-way sends too', async t => {
+    const { producer, old, recreated } = await afterLoss(t)
+    await old.server.stop()
+    await until(() => {
+      producer.sendOneway({ topic: 'T', body: 'y' }).catch(() => {})
+      return recreated.sends.length > 0
+    })
+    t.equal(recreated.sends[0]!.extFields!['b'], 'T')
   })
 })
 

@@ -74,7 +74,9 @@ export class ScriptedNameServer {
   readonly server: RemotingServer
   /** Address of id 0; null: there is no leader. */
   leader: string | null = null
-  /** The same for further broker groups, by name; the first one is `b`. */
+  /** Name of the first broker group. */
+  brokerName = 'b'
+  /** The same as `leader` for further broker groups, by name. */
   readonly others = new Map<string, string | null>()
   /** Name of the topic; others get code 17. */
   topic = 'T'
@@ -104,7 +106,7 @@ export class ScriptedNameServer {
   }
 
   #route(): Buffer {
-    const groups = [['b', this.leader] as const, ...this.others]
+    const groups = [[this.brokerName, this.leader] as const, ...this.others]
     return TopicRouteData.encode({
       brokerDatas: groups.map(([brokerName, leader]) => ({
         brokerAddrs: new Map(leader === null ? [] : [[0, leader]]),

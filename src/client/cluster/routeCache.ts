@@ -1,5 +1,10 @@
 import type { Clock, Timer } from '../../platform/index.ts'
-import { isLogicalBrokerName, RequestCode, ResponseCode } from '../../protocol/index.ts'
+import {
+  isLogicalBrokerName,
+  RequestCode,
+  ResponseCode,
+  SystemTopic
+} from '../../protocol/index.ts'
 import { ClientError } from '../errors.ts'
 import { readTopicRoute } from './bodies.ts'
 import { LeaderWatch } from './leaderWatch.ts'
@@ -19,6 +24,8 @@ const REFRESH_GAP_MS = 50
 const LEADERLESS_POLL_MS = 500
 /** Time for which a topic must be missing and unused before it is no longer polled, ms. */
 const MISSING_MS = 600_000
+/** Time in which the brokers of a missing topic may return before `evictIfDead` gives up, ms. */
+const RETURN_MS = 5_000
 
 export type RouteListener = (route: TopicRoute, before: TopicRoute | null) => void
 
@@ -29,12 +36,16 @@ interface CachedRoute {
   staleMs: number | null
   /** Whether it was looked up since `#ensureCapacity` or `#missing` last checked. */
   isUsed: boolean
+  /** Monotonic time since which the name servers do not know the topic, ms. */
+  unlistedMs?: number
+  /** The template's broker groups when the route was first fetched. */
+  readonly groups: readonly BrokerData[]
 }
 
 /**
  * Caches the routes of the topics in use, refreshing them periodically and after failures. A cached
  * route is kept even if a name server does not respond, and for as long as it is used even if the
- * name server no longer knows the topic.
+ * name server no longer knows the topic: that may have restarted, while the brokers work.
  */
 export class RouteCache {
   readonly leaderWatch: LeaderWatch
@@ -171,6 +182,28 @@ export class RouteCache {
     })
   }
 
+  /**
+   * Evicts the route of a missing topic if none of its leaders responds while the template has a
+   * new one, as after a broker was recreated elsewhere. A send then creates the topic there.
+   * `failedAddress` has just failed a request. Rejects like `refresh`.
+   */
+  async evictIfDead(topic: string, failedAddress: string): Promise<void> {
+    const known = this.#known.get(topic)
+    const mayRespond = (group: BrokerData): boolean => {
+      const address = leaderAddress(group)
+      return address !== null && address !== failedAddress && !this.leaderWatch.hasFailed(address)
+    }
+    if (known?.unlistedMs === undefined || known.route.brokers.some(mayRespond)) return
+    if (this.#clock.monotonicMs() - known.unlistedMs < RETURN_MS) return
+    const template = await this.refresh(SystemTopic.AUTO_CREATE)
+    // A group that ran beside the topic's replaces none of them, so sends wait for their return.
+    const ranBeside = ({ brokerName }: BrokerData): boolean =>
+      known.groups.some(group => group.brokerName === brokerName) &&
+      known.route.brokers.every(group => group.brokerName !== brokerName)
+    const isReplaced = template?.brokers.some(group => mayRespond(group) && !ranBeside(group))
+    if (isReplaced && this.#known.get(topic) === known) this.#known.delete(topic)
+  }
+
   close(): void {
     this.#closed = true
     this.#poll.cancel()
@@ -197,6 +230,7 @@ export class RouteCache {
     const known = this.#known.get(topic)
     const before = known?.route ?? null
     if (command.code === ResponseCode.TOPIC_NOT_EXIST) {
+      if (known !== undefined) known.unlistedMs ??= this.#clock.monotonicMs()
       this.#missing(topic, known)
       return before
     }
@@ -225,7 +259,8 @@ export class RouteCache {
       const { brokers } = route
       const lacksLeader = brokers.length > 1 && brokers.some(group => leaderAddress(group) === null)
       const staleMs = lacksLeader ? fetchedMs + LEADERLESS_POLL_MS : null
-      this.#known.set(topic, { route, fetchedMs, staleMs, isUsed })
+      const groups = known?.groups ?? this.#known.get(SystemTopic.AUTO_CREATE)?.route.brokers ?? []
+      this.#known.set(topic, { route, fetchedMs, staleMs, isUsed, groups })
     }
     this.leaderWatch.record(route)
     for (const broker of route.brokers) this.#updateBroker(broker)

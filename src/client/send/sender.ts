@@ -185,7 +185,7 @@ export class Sender<Instance extends Backend = Requester> {
           thrown.code === 'MOVED' ? 0 : PAUSES_MS[Math.min(attempt, PAUSES_MS.length - 1)]!
         if (clock.monotonicMs() + pauseMs >= deadlineMs) throw thrown
         if (pauseMs > 0) await pause(clock, pauseMs)
-        await this.#refresh(parts.topic)
+        await this.#refresh(parts.topic, thrown)
         // Another attempt would have no time to get a response.
         if (clock.monotonicMs() >= deadlineMs) throw thrown
       }
@@ -197,7 +197,10 @@ export class Sender<Instance extends Backend = Requester> {
     const queue = choose(await this.queues(parts.topic, choose.isFromAll), null)
     const address = await this.#instance.leaderOf(queue)
     const command = sendCommand(parts, this.#options, queue)
-    await this.#instance.caller.sendOneway(address, command)
+    await this.#instance.caller.sendOneway(address, command).catch((error: unknown) => {
+      void this.#refresh(parts.topic, error)
+      throw error
+    })
   }
 
   /**
@@ -235,11 +238,13 @@ export class Sender<Instance extends Backend = Requester> {
   }
 
   /** Refreshes the route. If no name server is reachable, the cached one is kept. */
-  async #refresh(topic: string): Promise<void> {
+  async #refresh(topic: string, failure?: unknown): Promise<void> {
     const { routes } = this.#instance
     const route = await routes.refresh(topic).catch(() => routes.known(topic))
     // A missing topic is created on the brokers of its template.
     if (route === null) await routes.refresh(TEMPLATE_TOPIC).catch(() => null)
+    else if (failure instanceof ClientError && failure.code !== 'REFUSED')
+      await routes.evictIfDead(topic, failure.address ?? '').catch(() => null)
   }
 
   async #templateRoute(topic: string): Promise<TopicRoute | null> {

@@ -33,8 +33,6 @@ export class HealthyRun implements Scenario {
   readonly #happened: string[] = []
   /** The names of single brokers whose stores are gone. */
   readonly #lostNames: string[] = []
-  /** Whether a single broker has changed its address. */
-  #hasMoved = false
   #protected: Consumer | null = null
 
   constructor(cluster: SimCluster, random: SeededRandom, cut: RunCut) {
@@ -155,10 +153,8 @@ export class HealthyRun implements Scenario {
     }
     await scheduler.delay(random.skewed(100, 10_000))
     await group.start()
-    // No send creates a topic that another group has, or whose last route leads nowhere.
-    // A producer that sends rarely may still have the route from before an earlier move.
-    this.#hasMoved ||= group.members[0] !== member
-    if (this.#groups.length === 1 && !this.#hasMoved && random.chance(0.7)) return
+    // No send creates a topic that another group has.
+    if (this.#groups.length === 1 && random.chance(0.7)) return
     await scheduler.delay(5 * REGISTER_MS)
     await this.#applications.createTopics(`-b ${addressOf(group.members[0]!)}`)
   }
