@@ -1,7 +1,7 @@
 import { type ProtocolPermission, protocolPermissions } from '../access/index.ts'
 import { type Backend, TtlCache } from '../client/parts.ts'
 import { BoundedMap, type Clock, PeriodicTask, type Timer } from '../platform/index.ts'
-import { AccessQuery, type QuotaLimits } from '../protocol/index.ts'
+import { AccessQuery, Enforcement, type QuotaLimits } from '../protocol/index.ts'
 import { Authorizers } from './authorizers.ts'
 
 /** How long a permission is cached if no change is reported, ms. */
@@ -107,6 +107,11 @@ export class AccessCheck {
   /** Returns the quotas of a user, as of the last decision about it. */
   quotasOf(user: string): QuotaLimits {
     return this.#quotas.get(user) ?? NO_QUOTAS
+  }
+
+  /** Whether the decisions so far did not depend on any signature. */
+  get ignoresSignatures(): boolean {
+    return this.#brokers.ignoreSignatures && !(Enforcement.AUTHENTICATION in this.#demands)
   }
 
   /** Counts how often decisions were invalidated. */

@@ -109,6 +109,11 @@ export class Authorizers {
     throw failure
   }
 
+  /** Whether no broker checks signatures. Only a server with an account knows, after a verdict. */
+  get ignoreSignatures(): boolean {
+    return this.#hasAccount && this.#strictest < Strictness.AUTHENTICATES
+  }
+
   /** Asks each group for the users that have changed. A silent one delays no other. */
   poll(): void {
     this.#listing.get('').catch(() => {})

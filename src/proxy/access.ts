@@ -62,7 +62,7 @@ export class ProxyAccess {
       await (pass?.rejection(permission) ?? brokers.rejection(claimedIdentityOf(call), permission))
     )
     // Unsigned calls pass if brokers trust the address or have no access control.
-    if (call.authorization !== '')
+    if (call.authorization !== '' && !brokers.ignoresSignatures)
       rejectIf(dateProblem(call.dateTime, isUtcOnly ? '' : call.language, clock.wallMs()))
     this.checkOwner(call)
     const overQuota = this.#o.admission.identify(call.connection, userOf(call))

@@ -307,6 +307,24 @@ t.test('gRPC rejects a signature that is not of the present', async t => {
   t.match(await sendTo(client, 'A'), { code: Code.OK })
 })
 
+t.test("gRPC ignores a signature's date only if nobody checks the signature", async t => {
+  const { initAuthenticationUser } = CHECKS
+  const account = { innerClientAuthenticationCredentials: JSON.stringify(keysOf('boss')) }
+  for (const authenticationEnabled of [false, true]) {
+    const open = await twoTeams(
+      t,
+      { initAuthenticationUser },
+      { ...account, authenticationEnabled }
+    )
+    const client = open.grpc(t, '')
+    client.sign('alice', secretOf('alice'), '20200101T000000Z')
+    t.match(
+      await sendTo(client, 'A'),
+      authenticationEnabled ? { code: Code.UNAUTHORIZED, message: /5 minutes/ } : { code: Code.OK }
+    )
+  }
+})
+
 t.test(
   "policies see the address of a client of the proxy's remoting port",
   { skip: process.platform !== 'linux' && 'needs 127.0.0.2' },
