@@ -1,6 +1,12 @@
 import { isRejection } from '../client/index.ts'
 import { ITSELF } from '../client/parts.ts'
-import type { Feed, GatewayStorage, Member, SubscriptionStart } from '../gateway/index.ts'
+import {
+  type Feed,
+  type GatewayStorage,
+  type Member,
+  SessionShares,
+  type SubscriptionStart
+} from '../gateway/index.ts'
 import { type Clock, type Logger, reasonOf, type Timer } from '../platform/index.ts'
 import {
   type GatewayEvent,
@@ -85,11 +91,13 @@ export class Subscriptions {
   readonly #used = new Map<string, { readonly definition: Definition; consumers: number }>()
   /** The records of the durable ones, which are stored again after a fork (R-F11). */
   readonly #records = new Map<string, Stored>()
+  readonly #shares: SessionShares
   readonly #renewing: Timer
   #isClosed: boolean = false
 
   constructor(host: SubscriptionsHost) {
     this.#host = host
+    this.#shares = new SessionShares(host.home, host)
     host.home.onFenced = () => {
       for (const [key, stored] of this.#records) void this.#store(key, stored)
     }
@@ -200,7 +208,7 @@ export class Subscriptions {
     })
     // An empty change refreshes the free space, because others may have freed space.
     if (length >= home.freeLength) await this.#put(JMS_DURABLE_SPACE, '', user)
-    if (length >= home.freeLength)
+    if (!this.#shares.admits(user, length))
       throw new LinkError('the quota for durable subscriptions is exhausted: remove some', {
         condition: OVER_QUOTA
       })

@@ -47,6 +47,7 @@ export { GatewayPops, type Member } from './pops.ts'
 export { pullAgain, ReadingOrigin, Tails } from './readingOrigin.ts'
 export type { StoreRejection } from './rejections.ts'
 export { type Added, type FollowedTopic, Routes } from './routes.ts'
+export { SessionShares } from './sessionShares.ts'
 export { gatewaySettingsSchema, parseSettings, portSetting } from './settings.ts'
 export {
   type AtomicBatch,

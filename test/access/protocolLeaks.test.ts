@@ -94,6 +94,8 @@ t.test("one user's sessions and subscriptions leave capacity for other users", a
     if (reasonCode === QUOTA_EXCEEDED) break
     clients.push(client)
   }
+  const warning = teams.mqttLog.lines.find(({ message }) => message.startsWith('LMQ6114'))
+  t.match(warning?.fields, { owner: 'alice', usedBytes: Number, freeBytes: Number })
   t.strictSame(await clients[0]!.subscribe('A/more'), [QUOTA_EXCEEDED])
   t.equal((await teams.mqtt(t, 'alice', { will })).reasonCode, QUOTA_EXCEEDED)
   t.equal((await teams.mqtt(t, 'alice')).reasonCode, 0, 'it may connect with nothing to keep')

@@ -4,6 +4,7 @@ import { Admin } from '../../src/client/index.ts'
 import { connect, startGateway as startAmqp } from '../amqp/amqpClient.ts'
 import type { Settings } from '../broker/helpers.ts'
 import { startCluster } from '../client/cluster.ts'
+import { RecordingLogger } from '../helpers/recordingLogger.ts'
 import { MqttClient, startGateway as startMqtt } from '../mqtt/mqttClient.ts'
 import { RpcClient, startProxy } from '../proxy/rpcClient.ts'
 
@@ -45,9 +46,10 @@ export async function twoTeams(t: Test, broker = CHECKS, ofProxy: Record<string,
   await user('alice', 'Topic:A', 'Group:GA')
   await user('bob', 'Topic:B', 'Group:GB')
   const credentials = { innerClientAuthenticationCredentials: JSON.stringify(own) }
+  const mqttLog = new RecordingLogger()
   const [proxy, mqtt, amqp] = await Promise.all([
     startProxy(t, nameServer, { ...(broker === CHECKS ? credentials : {}), ...ofProxy }),
-    startMqtt(t, nameServer, own),
+    startMqtt(t, nameServer, own, undefined, mqttLog),
     startAmqp(t, nameServer, own)
   ])
   let ids = 0
@@ -56,6 +58,7 @@ export async function twoTeams(t: Test, broker = CHECKS, ofProxy: Record<string,
     admin,
     address,
     proxy,
+    mqttLog,
     user,
     allow,
     disable: (username: string) =>

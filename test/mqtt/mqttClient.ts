@@ -27,7 +27,8 @@ export async function startGateway(
   t: Pick<Test, 'teardown'>,
   nameServers: string,
   more: Record<string, string | number> = {},
-  platform = real
+  platform = real,
+  logger = silentLogger
 ): Promise<MqttGateway> {
   const given = { mqttPort: 0, mqttTlsPort: 0, mqttWebSocketPort: 0, ...gatewayAccount, ...more }
   const text = Object.entries(given).map(([key, value]) => `${key}=${value}`)
@@ -37,7 +38,7 @@ export async function startGateway(
     platform,
     secure: createRealPlatform({ ...TLS_DEFAULTS, mode: 'enforcing' }).network,
     tls: TLS_DEFAULTS,
-    logger: silentLogger
+    logger
   })
   t.teardown(() => gateway.stop())
   await gateway.start()

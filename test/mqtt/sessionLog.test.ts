@@ -6,6 +6,8 @@ import type { ReadTopics } from '../../src/mqtt/delivery/readTopics.ts'
 import type { MqttMessage } from '../../src/mqtt/packets/message.ts'
 import { MqttSession } from '../../src/mqtt/sessions/session.ts'
 import { SessionLog, type SessionLogHost } from '../../src/mqtt/sessions/sessionLog.ts'
+import { silentLogger } from '../../src/platform/index.ts'
+import { FakeClock } from '../helpers/fakeClock.ts'
 
 /** Sessions in the brokers' log, and all owners that the device's one has had. */
 class Brokers {
@@ -28,6 +30,8 @@ class Brokers {
 function gateway(id: string, brokers: Brokers) {
   const lost: MqttSession[] = []
   const log = new SessionLog({
+    clock: new FakeClock(),
+    logger: silentLogger,
     storages: { home: brokers } as unknown as SessionLogHost['storages'],
     readTopics: {} as ReadTopics<MqttSession>,
     gateways: { id, round: 1 } as Peers,

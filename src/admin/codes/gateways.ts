@@ -163,6 +163,13 @@ export const gatewaysCodes: LogCodes = {
     summary: "A starting gateway is waiting for the broker group that stores the gateways' state.",
     remedy: 'Start the logged broker group, and check that it has a leader.'
   },
+  LMQ6114: {
+    level: 'warn',
+    summary:
+      'The MQTT sessions or durable JMS subscriptions of a user, or of an address without accounts, take as much as remains free. Its new ones and its wills are rejected.',
+    remedy:
+      "End the logged owner's unused sessions or subscriptions, or let sessions expire with `sessionExpiryMaxSeconds`."
+  },
   LMQ6120: {
     level: 'warn',
     summary:

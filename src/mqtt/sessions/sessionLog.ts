@@ -1,4 +1,5 @@
 import type { GatewayStorages, Peers } from '../../gateway/index.ts'
+import type { Clock, Logger } from '../../platform/index.ts'
 import { javaHash, RECEIVED_SPACE, SESSIONS_SPACE } from '../../protocol/index.ts'
 import type { ReadTopics } from '../delivery/readTopics.ts'
 import { recordOf } from './recordOf.ts'
@@ -8,6 +9,8 @@ import { SessionQuota } from './sessionQuota.ts'
 import type { Eviction, SessionRecord } from './sessionRecord.ts'
 
 export interface SessionLogHost {
+  readonly clock: Clock
+  readonly logger: Logger
   readonly storages: GatewayStorages
   readonly readTopics: ReadTopics<MqttSession>
   readonly gateways: Peers
@@ -36,7 +39,7 @@ export class SessionLog {
 
   constructor(host: SessionLogHost) {
     this.#host = host
-    this.quota = new SessionQuota(host.storages.home)
+    this.quota = new SessionQuota(host.storages.home, host)
   }
 
   /** Resolves to null if the client has no session. */

@@ -1,4 +1,5 @@
-import type { GatewayStorage } from '../../gateway/index.ts'
+import { type GatewayStorage, SessionShares } from '../../gateway/index.ts'
+import type { Clock, Logger } from '../../platform/index.ts'
 import type { MqttSession } from './session.ts'
 import type { SessionRecord } from './sessionRecord.ts'
 
@@ -33,14 +34,16 @@ export class SessionQuota {
   released = new LargestOwners()
   /** Whether `released` has contributed much to an owner's usage. */
   needsRecount: boolean = false
-  readonly #home: Pick<GatewayStorage, 'freeLength'>
+  readonly #home: GatewayStorage
+  readonly #shares: SessionShares
   readonly #sessions = new Map<MqttSession, { readonly owner: string; readonly length: number }>()
   readonly #byOwner = new Map<string, number>()
   /** Growth that the brokers have not counted yet. */
   #pending = 0
 
-  constructor(home: Pick<GatewayStorage, 'freeLength'>) {
+  constructor(home: GatewayStorage, host: { clock: Clock; logger: Logger }) {
     this.#home = home
+    this.#shares = new SessionShares(home, host)
   }
 
   /** Returns whether the owner may add a session, a will or a subscription. */
@@ -48,7 +51,8 @@ export class SessionQuota {
     const released = this.released.of(owner)
     // Recount early, so that an outdated number rejects nobody.
     this.needsRecount ||= 2 * released > this.#home.freeLength
-    return (this.#byOwner.get(owner) ?? 0) + released + this.#pending < this.#home.freeLength
+    const used = (this.#byOwner.get(owner) ?? 0) + released + this.#pending
+    return this.#shares.admits(owner, used)
   }
 
   /** Returns the length with which a session was last stored. */

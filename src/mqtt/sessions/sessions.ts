@@ -88,6 +88,8 @@ export class Sessions implements SessionHost {
       }
     })
     this.#log = new SessionLog({
+      clock: host.backend.platform.clock,
+      logger: host.backend.logger,
       storages: host.storages,
       readTopics: host.readTopics,
       gateways: this.gateways,
