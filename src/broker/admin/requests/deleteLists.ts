@@ -5,7 +5,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { Handlers } from '../../core/handler.ts'
 import type { AdminContext } from '../context.ts'
-import { removeGroup } from './groups.ts'
+import { removalRejection, removeGroup } from './groups.ts'
 import { groupProblemText, invalidParameter, success } from './rejections.ts'
 import { deletionRejection, removeTopic } from './topics.ts'
 
@@ -44,7 +44,9 @@ export const deleteListHandlers: Handlers<AdminContext> = {
       const { groupNameList: groups, cleanOffset } =
         request.body === null ? form.of({}) : form.decode(request.body)
       const rejection = listRejection(request, groups, 'group name', group =>
-        group.trim() === '' ? invalidParameter(request, groupProblemText('blank')) : null
+        group.trim() === ''
+          ? invalidParameter(request, groupProblemText('blank'))
+          : removalRejection(request, group, caller, broker)
       )
       if (rejection !== null) return rejection
       const { term } = broker

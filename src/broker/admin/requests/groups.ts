@@ -2,6 +2,7 @@ import {
   GroupForbidden,
   type GroupRetryPolicy,
   groupProblem,
+  isProtecting,
   isSystemGroup,
   PROTECTED_ATTRIBUTE,
   RELEASED_ATTRIBUTE,
@@ -96,6 +97,8 @@ export const groupAdminHandlers: Handlers<AdminContext> = {
    */
   async DELETE_SUBSCRIPTIONGROUP(request, caller, broker) {
     const { groupName: group } = request.header
+    const rejection = removalRejection(request, group, caller, broker)
+    if (rejection !== null) return rejection
     const cleanOffsets = request.header.removeOffset === true || request.header.cleanOffset === true
     await removeGroup(broker.term, group, cleanOffsets, caller, broker)
     return success()
@@ -302,6 +305,21 @@ function groupConfigOf(settings: GroupSettings): SubscriptionGroupConfig {
   })
 }
 
+function attributesOf({ groups }: AdminContext, group: string): Record<string, string | undefined> {
+  return (groups.find(group)?.['attributes'] ?? {}) as Record<string, string>
+}
+
+/** Returns why the caller may not delete the group, which would come back unprotected; or null. */
+export function removalRejection(
+  request: RemotingCommand,
+  group: string,
+  caller: Caller,
+  broker: AdminContext
+): RemotingCommand | null {
+  if (!isProtecting(attributesOf(broker, group)[PROTECTED_ATTRIBUTE])) return null
+  return rejectionUnlessSuper(request, caller, broker, `delete the protected group ${group}`)
+}
+
 /** Returns why the group cannot be created or changed like this; null if it can. */
 function groupRejection(
   request: RemotingCommand,
@@ -316,11 +334,11 @@ function groupRejection(
   if (invalidSetting !== null)
     return invalidParameter(request, `group[${requested.groupName}] ${invalidSetting}`)
   // A protected backlog can stop the sends of all accounts.
-  const present = broker.groups.find(requested.groupName)?.['attributes'] ?? {}
+  const present = attributesOf(broker, requested.groupName)
   const changesProtection = [...requested.attributes].some(
     ([change, value]) =>
       [PROTECTED_ATTRIBUTE, RELEASED_ATTRIBUTE].includes(change.slice(1)) &&
-      (change.startsWith('-') || (present as Record<string, string>)[change.slice(1)] !== value)
+      (change.startsWith('-') || present[change.slice(1)] !== value)
   )
   if (!changesProtection) return null
   return rejectionUnlessSuper(request, caller, broker, 'protect or release a backlog')

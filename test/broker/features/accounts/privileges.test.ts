@@ -49,6 +49,13 @@ t.test('Update on the cluster reaches neither dangerous settings nor backups', a
   t.equal(await alter(grouper, { '-backlog.protected': 'true' }), NO_PERMISSION)
   t.equal(await alter(grouper, { '+backlog.released.topics': 'T' }), NO_PERMISSION)
   t.equal(await alter(grouper, { '+backlog.protected': 'true', '+priority.factor': '1' }), SUCCESS)
+  const { DELETE_SUBSCRIPTIONGROUP: one, DELETE_SUBSCRIPTION_GROUP_LIST: list } = RequestCode
+  const names = Buffer.from(JSON.stringify({ groupNameList: ['H', 'G'] }))
+  const denied = { code: NO_PERMISSION, remark: /delete the protected group G/ }
+  t.match(await grouper.invoke(one, { groupName: 'G' }), denied)
+  t.match(await grouper.invoke(list, null, names), denied)
+  t.equal((await grouper.invoke(one, { groupName: 'H' })).code, SUCCESS)
+  t.equal((await operator.invoke(one, { groupName: 'G' })).code, SUCCESS)
   const member = { op: 'add', id: 'n9', raftAddr: '127.0.0.1:1' }
   t.equal((await tuner.invoke(RequestCode.RAFT_CHANGE_MEMBER, member)).code, NO_PERMISSION)
 
