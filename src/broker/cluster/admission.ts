@@ -11,7 +11,11 @@ type Needs = Pick<CoreContext, 'platform' | 'store' | 'term'>
  * forwards or rejects. It does so when something changes, so that a request only reads the result.
  */
 export class MemberAdmission implements Admission {
-  state: AdmissionState = stateOf([])
+  readonly #follows: AdmissionRule = {
+    action: 'holdWrites',
+    applies: () => !this.#broker.term.isActive
+  }
+  state: AdmissionState = stateOf([this.#follows])
   takesNewWrites: boolean = false
   /** Called after `state` has changed. */
   onChange: () => void = () => {}
@@ -20,7 +24,6 @@ export class MemberAdmission implements Admission {
   #status: RaftStatus | null = null
   #isStopping: boolean = false
   #hasHeldRequests: boolean = false
-  #holdsWrites: boolean = true
   #fencesLog: boolean = false
   /** Monotonic time at which the first lease expires, ms. */
   #expiresMs = Number.POSITIVE_INFINITY
@@ -38,7 +41,7 @@ export class MemberAdmission implements Admission {
   }
   /** The core's rules, then those of the features. */
   readonly rules: AdmissionRule[] = [
-    { action: 'holdWrites', applies: () => !this.#broker.term.isActive },
+    this.#follows,
     this.#transfer,
     this.#stopping,
     {
@@ -78,7 +81,6 @@ export class MemberAdmission implements Admission {
     const { rules } = this.state
     if (inForce.length === rules.length && inForce.every((rule, at) => rule === rules[at])) return
     this.state = stateOf(inForce)
-    this.#holdsWrites = this.state.holdWrites !== null
     this.#fencesLog = inForce.some(rule => rule.action === 'holdWrites' && rule.fencesLog)
     this.setHeld(this.#hasHeldRequests)
     this.onChange()
@@ -110,7 +112,7 @@ export class MemberAdmission implements Admission {
   /** Notes whether requests are held. If a transfer fails, no new write may overtake them. */
   setHeld(hasHeldRequests: boolean): void {
     this.#hasHeldRequests = hasHeldRequests
-    this.takesNewWrites = !this.#holdsWrites && !hasHeldRequests
+    this.takesNewWrites = this.state.holdWrites === null && !hasHeldRequests
   }
 
   /** Returns whether an entry may be appended now. The store asks before it writes each one. */
