@@ -152,10 +152,10 @@ export class Sites {
     this.#leaseEndMs = this.#witness === '' ? null : (this.#leaseEndMs ?? Number.NEGATIVE_INFINITY)
     const hasWitness = this.#witness !== '' && logId !== ''
     const hasJoined = this.follows && belongs
-    const isAlone = slaves.length === 0 && !hasWitness && !hasJoined && !this.restored.isProvisional
-    this.#hasPolled ||= isAlone
+    const isIdle = slaves.length === 0 && !hasWitness && !hasJoined && !this.restored.isProvisional
+    this.#hasPolled ||= isIdle
     admission.update()
-    if (isAlone) return
+    if (isIdle) return
     // The lease starts at the query: a failover that the response does not reflect began later.
     const endMs = platform.clock.monotonicMs() + LEASE_MS
     const renew = (isConfirmed: boolean): void => {
