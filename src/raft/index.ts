@@ -1,4 +1,10 @@
-export { ELECTION_TIMEOUT_MS, isBlocking, isDiverged } from './core/index.ts'
+export {
+  ELECTION_TIMEOUT_MS,
+  isBlocking,
+  isDiverged,
+  Rank,
+  type RankReasons
+} from './core/index.ts'
 export { ifDamaged, UnusableLogError } from './log/errors.ts'
 export type { SegmentInfo, VerifiedRange } from './log/index.ts'
 export {

@@ -66,11 +66,8 @@ export interface MemberStatus {
   readonly diskFull: boolean
   /** Whether it gets no entries because it cannot write them. Known to the leader only. */
   readonly paused: boolean
-  /**
-   * Whether no name server lists it, so that clients do not find it. Known to the leader, and to
-   * each node about itself.
-   */
-  readonly unlisted: boolean
+  /** Whether its rank is `unfit`. Known to the leader, and to each node about itself. */
+  readonly unfit: boolean
   /** How far its wall clock is ahead of the group's time of day, ms; null if unknown. */
   readonly clockAheadMs: number | null
   /**

@@ -11,7 +11,7 @@ import type {
   SpanResult,
   TlsSettings
 } from '../platform/index.ts'
-import type { Timings } from './core/index.ts'
+import type { Rank, RankReasons, Timings } from './core/index.ts'
 import type {
   Entry,
   EntryKind,
@@ -89,10 +89,10 @@ export interface StateMachine {
    */
   mustWait?(): boolean
   /**
-   * Returns true while old messages cannot be served. Such a node transfers leadership if another
-   * can lead (R-H8). Polled with each tick.
+   * Returns this node's rank. A leader transfers leadership to a follower with a better one (R-E12,
+   * R-H8). Polled with each tick.
    */
-  isIndexing?(): boolean
+  rank?(): Rank
   /** Returns true while an applied entry's trim has not freed its space yet (R-S4). */
   isTrimming?(): boolean
   /** Resolves to the disk space that discarding the state would free (R-S2). */
@@ -169,6 +169,7 @@ export interface RaftOptions {
   /** Bytes of zeros ahead of the log and in the spare, without `warmSegments`. Default 64 MiB. */
   zerosAheadBytes?: number
   preferredLeaderId: string | null
+  rankReasons?: RankReasons
   /** Address for clients, advertised to the other members. */
   brokerAddress: string
   /** Last entry in the state machine's saved state. */
@@ -292,13 +293,8 @@ export interface GroupAdmin {
    * may read there.
    */
   expediteCommitNotices(): void
-  /**
-   * Reports whether a name server lists this node, so that clients can find it. An unlisted node
-   * transfers leadership if another can lead (R-E12). null means not known yet.
-   */
-  listed(isListed: boolean | null): void
-  /** Whether this node follows a leader that no name server lists. */
-  readonly leaderUnlisted: boolean
+  /** Whether this node follows a leader whose rank is `unfit`. */
+  readonly leaderUnfit: boolean
   /** Excludes permanently lost voters from the next recovery after a power loss (R-D6w). */
   forceRecover(withoutIds: readonly string[]): ChangeResult
   replication(): Promise<Replication>

@@ -23,7 +23,7 @@ import { CHUNK_RECORDS } from './keys/indexChunk.ts'
 import { KeyIndex } from './keys/keyIndex.ts'
 import { StoreEvents } from './listeners.ts'
 import { skippableIndexOf } from './machine.ts'
-import { OpenedStore } from './openedStore.ts'
+import { OpenedStore, RANK_REASONS } from './openedStore.ts'
 import type { StoreOptions } from './options.ts'
 import { UNIT_BYTES } from './queues/consumeQueue.ts'
 import { BlockGeometry, QueueChecksums } from './queues/queueChecks.ts'
@@ -328,6 +328,7 @@ async function openWithState(
     // Use one threshold for this node's own rejections and for what it reports to the leader.
     diskRejectRatio: diskBytes => fullPercentOf(persistent.retention, diskBytes) / 100,
     ...options.raft,
+    rankReasons: RANK_REASONS,
     platform,
     logger,
     directory: join(directory, 'raft'),

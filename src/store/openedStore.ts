@@ -2,7 +2,15 @@
 
 import { bufferLimit, directoryBytes } from '../platform/index.ts'
 import type { SendId } from '../protocol/index.ts'
-import type { RaftNode, RaftStatus, SavedState, StateMachine, StopOptions } from '../raft/index.ts'
+import {
+  type RaftNode,
+  type RaftStatus,
+  Rank,
+  type RankReasons,
+  type SavedState,
+  type StateMachine,
+  type StopOptions
+} from '../raft/index.ts'
 import type { AppendRejection } from './append/append.ts'
 import { Appender } from './append/appender.ts'
 import { failureOf } from './append/failures.ts'
@@ -40,6 +48,13 @@ import type { Tables } from './tables/tables.ts'
 const STOP_GRACE_MS = 3_000
 /** Unwritten values get a quarter of the share `state`. More only makes checkpoints longer. */
 const UNWRITTEN_VALUE_BYTES_MAX = 24 * 1024 * 1024
+
+/** What the ranks of `OpenedStore.rank` stand for. */
+export const RANK_REASONS: RankReasons = {
+  unfit: 'no name server lists this node, so clients cannot find it',
+  limited: 'this node is still indexing tiered storage',
+  refusal: id => `clients would not find ${id}, which no name server lists: see its namesrvAddr`
+}
 
 export interface StoreRuntime {
   /** Used fraction of the disk that holds the directory, 0…1. */
@@ -98,6 +113,8 @@ export class OpenedStore implements StateMachine {
   readonly #pages: PageIndex
   readonly #wholeLog: WholeLog
   readonly #tiered: TieredStore | null
+  /** The part of the rank that `Store.setListed` decides. */
+  listing: Rank = Rank.unknown
   #node: RaftNode | null = null
   #untrack: (() => void)[] = []
   #started = false
@@ -345,8 +362,9 @@ export class OpenedStore implements StateMachine {
     return !this.appender.ready && this.#checkpoints.drainRecords()
   }
 
-  isIndexing(): boolean {
-    return this.#wholeLog.indexedPosition > this.#wholeLog.keptFrom(0)
+  rank(): Rank {
+    const isIndexing = this.#wholeLog.indexedPosition > this.#wholeLog.keptFrom(0)
+    return this.listing + (isIndexing ? Rank.limited : 0)
   }
 
   isTrimming(): boolean {

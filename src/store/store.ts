@@ -6,7 +6,13 @@
 
 import { Mutex, type RecentWarnings } from '../platform/index.ts'
 import type { SendId } from '../protocol/index.ts'
-import type { GroupAdmin, RaftNode, RaftStatus, StopOptions } from '../raft/index.ts'
+import {
+  type GroupAdmin,
+  type RaftNode,
+  type RaftStatus,
+  Rank,
+  type StopOptions
+} from '../raft/index.ts'
 import type { AppendRejection, AppendWaiter, BatchAppendWaiter, Copies } from './append/append.ts'
 import type { OffsetCommits } from './append/offsetCommits.ts'
 import type { WriteGate } from './append/writeGate.ts'
@@ -148,6 +154,14 @@ export class WritableStore {
   /** Sets the source of the groups' activity. Without one, every group counts as active. */
   setActivity(activity: Activity): void {
     this.#host.events.activity = activity
+  }
+
+  /**
+   * Reports whether a name server lists this member, so that clients can find it. An unlisted one
+   * is unfit to lead (R-E12). null means not known yet.
+   */
+  setListed(isListed: boolean | null): void {
+    this.#current.listing = isListed === null ? Rank.unknown : isListed ? Rank.fit : Rank.unfit
   }
 
   /** The state of retention. */

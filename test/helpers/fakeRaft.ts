@@ -325,9 +325,7 @@ export class FakeNode implements RaftNode {
 
   expediteCommitNotices(): void {}
 
-  listed(): void {}
-
-  readonly leaderUnlisted = false
+  readonly leaderUnfit = false
 
   async transferLeadership(): Promise<boolean> {
     return false

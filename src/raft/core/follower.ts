@@ -45,7 +45,7 @@ export function receiveAppend(
   if (role === null) return
   role.lastStreamSeq = m.streamSeq
   role.lastReadSeq = Math.max(role.lastReadSeq, m.readSeq)
-  role.leaderUnlisted = m.unlisted
+  role.leaderUnfit = m.unfit
   if (isForThisProcess(s, m)) role.leaderCommit = Math.max(role.leaderCommit, m.commit)
   const result = check(s, role, m)
   if (result === null) return
@@ -395,8 +395,7 @@ function appendReply(
     trimTo: s.trimTo,
     diskOk: s.syncMs < s.slowDiskMs,
     syncMs: s.syncMs,
-    listing: s.listing,
-    indexing: s.indexing,
+    rank: s.rank,
     streamSeq,
     incarnation: s.options.incarnation,
     nodeUid: s.options.selfUid

@@ -2,7 +2,7 @@ import { becomeSnapshot, snapshotTick } from './offers.ts'
 import type { Progress } from './progress.ts'
 import { progressOf } from './quorum.ts'
 import type { LeaderRole, RaftState } from './state.ts'
-import { type AppendMessage, AppendResult, Listing, type NodeId } from './types.ts'
+import { type AppendMessage, AppendResult, type NodeId, Rank } from './types.ts'
 
 /** The leader's sending of entries, probes and heartbeats. */
 
@@ -33,7 +33,7 @@ function sendAppend(
     logStart: s.log.firstIndex,
     streamSeq: p.streamSeq,
     toIncarnation: p.incarnation,
-    unlisted: s.listing === Listing.unlisted,
+    unfit: (s.rank & Rank.unfit) !== 0,
     toUid: p.uid
   }
   s.send(p.id, message, mayWait)

@@ -89,8 +89,8 @@ export interface AppendMessage {
    */
   readonly toIncarnation: number
   readonly toUid: Uid
-  /** Whether no name server lists the leader. */
-  readonly unlisted: boolean
+  /** Whether the leader's rank is `unfit`. */
+  readonly unfit: boolean
 }
 
 export const AppendResult = {
@@ -104,11 +104,26 @@ export const AppendResult = {
 export type AppendResult = (typeof AppendResult)[keyof typeof AppendResult]
 
 /**
- * Whether name servers list a node, which is how clients find it. `unknown` means that it has no
- * response from any yet.
+ * How well a node would serve as leader, by the judgement of its state machine. Raft does not know
+ * why. It is the sum of one of `unknown`, `fit` and `unfit` (R-E12), and perhaps `limited` (R-H8),
+ * which weighs less.
  */
-export const Listing = { unknown: 0, listed: 1, unlisted: 2 } as const
-export type Listing = (typeof Listing)[keyof typeof Listing]
+export type Rank = number
+export const Rank = { unknown: 0, fit: 1, unfit: 2, limited: 4 } as const
+
+/** Returns whether the rank includes this part. */
+export function ranks({ rank }: { readonly rank: Rank }, part: Rank): boolean {
+  return (rank & part) !== 0
+}
+
+/** The state machine's words for its ranks, for log lines and errors. */
+export interface RankReasons {
+  /** Why this node is unfit, and why it is limited. */
+  readonly unfit: string
+  readonly limited: string
+  /** Returns why a transfer to an unfit node is refused. */
+  refusal(id: NodeId): string
+}
 
 export interface AppendReplyMessage {
   readonly type: 'appendReply'
@@ -140,9 +155,7 @@ export interface AppendReplyMessage {
   readonly diskOk: boolean
   /** Latency of the sender's disk, as in the event `storageLatency`. */
   readonly syncMs: number
-  readonly listing: Listing
-  /** Whether the sender cannot serve all of tiered storage yet (R-H8). */
-  readonly indexing: boolean
+  readonly rank: Rank
   /** `streamSeq` of the newest append that this reply covers. */
   readonly streamSeq: number
   readonly incarnation: number

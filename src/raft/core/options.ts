@@ -3,7 +3,7 @@
  * named R-….
  */
 import type { LogIndex } from './logIndex.ts'
-import type { Configuration, Member, NodeId, Uid } from './messages.ts'
+import type { Configuration, Member, NodeId, RankReasons, Uid } from './messages.ts'
 
 export interface HardStateFacts {
   readonly term: number
@@ -95,6 +95,7 @@ export interface RaftCoreOptions {
   /** Whether this node never bootstraps a group, but waits to be added to one. Default false. */
   readonly joinsOnly?: boolean
   readonly preferredLeaderId: NodeId | null
+  readonly rankReasons?: RankReasons | undefined
   readonly segmentBytes: number
   /** 32 random bits for the jitter. */
   readonly seed: number

@@ -1,10 +1,10 @@
 import {
   AppendResult,
   type HelloFacts,
-  Listing,
   type Member,
   type NodeId,
   type PeerStatus,
+  Rank,
   type SnapshotFacts
 } from './types.ts'
 
@@ -70,8 +70,7 @@ export class Progress {
   trimTo = 0
   /** Latency of its disk, by its last report. */
   syncMs = 0
-  listing: Listing = Listing.unknown
-  indexing: boolean = false
+  rank: Rank = Rank.unknown
   /**
    * For a learner, the number of consecutive heartbeats at which it was healthy and caught up
    * (R-M4).
@@ -197,7 +196,7 @@ export class Progress {
       freePermille: this.freePermille,
       trimTo: this.trimTo,
       syncMs: this.syncMs,
-      listing: this.listing,
+      rank: this.rank,
       result: this.result
     }
   }

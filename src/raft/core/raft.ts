@@ -51,7 +51,6 @@ import type {
   EntrySummary,
   Event,
   HelloFacts,
-  Listing,
   Member,
   Membership,
   Message,
@@ -59,6 +58,7 @@ import type {
   PeerStatus,
   RaftCore,
   RaftCoreOptions,
+  Rank,
   RoleName,
   SnapshotFacts
 } from './types.ts'
@@ -142,11 +142,8 @@ export class Raft implements RaftCore {
         s.trimTo = event.trimTo ?? 0
         this.#transferIfDegraded()
         return
-      case 'listing':
-        s.listing = event.listing
-        return
-      case 'indexing':
-        s.indexing = event.indexing
+      case 'rank':
+        s.rank = event.rank
         return
       case 'linkUp':
         this.#linkUp(event.peer, event.hello)
@@ -414,13 +411,13 @@ export class Raft implements RaftCore {
     return this.#s.role.kind === 'follower' ? this.#s.role.leaderCommit : 0
   }
 
-  get listing(): Listing {
-    return this.#s.listing
+  get rank(): Rank {
+    return this.#s.rank
   }
 
-  get leaderUnlisted(): boolean {
+  get leaderUnfit(): boolean {
     const { role } = this.#s
-    return role.kind === 'follower' && role.leaderUnlisted
+    return role.kind === 'follower' && role.leaderUnfit
   }
 
   get firstIndex(): number {

@@ -26,8 +26,7 @@ export function receiveAppendReply(s: RaftState, from: NodeId, m: AppendReplyMes
   p.freePermille = m.freePermille
   p.trimTo = m.trimTo
   p.syncMs = m.syncMs
-  p.listing = m.listing
-  p.indexing = m.indexing
+  p.rank = m.rank
   updateLacksState(s, p, m.applied < m.logStart - 1)
   updateLacksSpace(s, p, m.result === AppendResult.diskFull && m.logStart < s.log.firstIndex)
   if (m.readSeq > p.readSeqAcked && m.readSeq <= role.readSeq) {

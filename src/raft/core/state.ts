@@ -11,13 +11,13 @@ import {
   type Effect,
   type HelloFacts,
   type Limits,
-  Listing,
   type Member,
   type MemberRole,
   type Membership,
   type Message,
   type NodeId,
   type RaftCoreOptions,
+  Rank,
   type Uid,
   type VoteReplyMessage
 } from './types.ts'
@@ -43,8 +43,8 @@ export interface FollowerRole {
   leaderCommit: number
   /** Whether a node with a shorter log has timed out on the leader since the last append. */
   isNeeded: boolean
-  /** Whether no name server lists the leader. */
-  leaderUnlisted: boolean
+  /** Whether the leader's rank is `unfit`. */
+  leaderUnfit: boolean
   lastStreamSeq: number
   lastReadSeq: number
   /** Entries were accepted and their write has not been acknowledged yet. */
@@ -172,7 +172,7 @@ export function followerRole(leaderId: NodeId | null): FollowerRole {
     provedCommit: 0,
     leaderCommit: 0,
     isNeeded: false,
-    leaderUnlisted: false,
+    leaderUnfit: false,
     lastStreamSeq: 0,
     lastReadSeq: 0,
     replyPending: false,
@@ -315,8 +315,7 @@ export class RaftState {
   diskLevel: DiskLevel = 'ok'
   freePermille = 1000
   trimTo = 0
-  listing: Listing = Listing.unknown
-  indexing: boolean = false
+  rank: Rank = Rank.unknown
   #requestSeq = 0
 
   constructor(options: RaftCoreOptions) {

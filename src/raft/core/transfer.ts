@@ -5,7 +5,7 @@ import { countVoters, voterOf } from './quorum.ts'
 import { hasLongRepair } from './repair.ts'
 import { becomeFollower } from './roles.ts'
 import type { LeaderRole, RaftState, Transfer } from './state.ts'
-import { AppendResult, Listing, type NodeId } from './types.ts'
+import { AppendResult, type NodeId, Rank, ranks } from './types.ts'
 
 /** Leadership transfers: on request, to the preferred leader, or away from a degraded node. */
 
@@ -41,8 +41,8 @@ export function startTransfer(s: RaftState, target: NodeId | null): void {
     transferEnded(s, target, false, 'no connected voter to transfer leadership to')
     return
   }
-  if (target !== null && isUnlistedUnlikeLeader(s, p)) {
-    const reason = `clients would not find ${chosen}, which no name server lists: see its namesrvAddr`
+  if (target !== null && isUnfitUnlikeLeader(s, p)) {
+    const reason = s.options.rankReasons?.refusal(chosen) ?? `${chosen} is unfit to lead`
     transferEnded(s, target, false, reason)
     return
   }
@@ -262,9 +262,9 @@ function isCongested(s: RaftState, role: LeaderRole): boolean {
   return role.backlogTicks >= CONGESTED_TIMEOUTS * s.ticks.election * 2 ** doublings
 }
 
-/** Whether clients find this leader and would not find that follower (R-E12). */
-function isUnlistedUnlikeLeader(s: RaftState, p: Progress): boolean {
-  return p.listing === Listing.unlisted && s.listing !== Listing.unlisted
+/** Whether the follower is unfit to lead, and this leader is not (R-E12). */
+function isUnfitUnlikeLeader(s: RaftState, p: Progress): boolean {
+  return ranks(p, Rank.unfit) && !ranks(s, Rank.unfit)
 }
 
 function voterProgress(s: RaftState, role: LeaderRole, id: NodeId): Progress | undefined {
@@ -334,12 +334,12 @@ function replacement(s: RaftState, role: LeaderRole): Progress | undefined {
     // A slow leader still commits, and a member in backoff may not.
     if (isBackingOff(s, p) && !isHung(s, s.syncMs)) return false
     if (isSlow) return isMuchSlower(s, s.syncMs, latencyMs(s, p))
-    return isHealthy(s, p) && !losesEntries(p) && !isUnlistedUnlikeLeader(s, p)
+    return isHealthy(s, p) && !losesEntries(p) && !isUnfitUnlikeLeader(s, p)
   })
   const fastestMs = Math.min(...eligible.map(p => p.syncMs))
   const best = narrow(
     eligible,
-    p => !isUnlistedUnlikeLeader(s, p),
+    p => !isUnfitUnlikeLeader(s, p),
     p => !isBackingOff(s, p),
     p => !isMuchSlower(s, p.syncMs, fastestMs)
   )
@@ -379,8 +379,8 @@ function nextTarget(role: LeaderRole, candidates: readonly Progress[]): Progress
 }
 
 /**
- * Transfers leadership once a better leader has been available for a while. Restarted name servers
- * learn of the members one after another, and that must not trigger a transfer.
+ * Transfers leadership once a better leader has been available for a while. Members change their
+ * ranks one after another, and that must not trigger a transfer.
  */
 function checkForBetterLeader(s: RaftState, role: LeaderRole, elapsedTicks: number): void {
   const better = role.ready ? betterLeader(s, role) : null
@@ -391,48 +391,43 @@ function checkForBetterLeader(s: RaftState, role: LeaderRole, elapsedTicks: numb
   role.preferredFitTicks += elapsedTicks
   if (role.preferredFitTicks < s.ticks.preferredFit) return
   role.preferredFitTicks = 0
-  if (s.listing === Listing.unlisted && better.listing === Listing.listed)
-    s.report(
-      'warn',
-      `LMQ1021: no name server lists this node, so clients cannot find it: transferring leadership to ${better.id}`
-    )
-  else if (s.indexing && !better.indexing) {
+  const { unfit = 'this node is unfit', limited = 'this node is limited' } =
+    s.options.rankReasons ?? {}
+  if (ranks(s, Rank.unfit) && ranks(better, Rank.fit))
+    s.report('warn', `LMQ1021: ${unfit}: transferring leadership to ${better.id}`)
+  else if (ranks(s, Rank.limited) && !ranks(better, Rank.limited)) {
     role.lastTransferTarget = better.id
-    s.report(
-      'info',
-      `this node is still indexing tiered storage: transferring leadership to ${better.id}`
-    )
+    s.report('info', `${limited}: transferring leadership to ${better.id}`)
   } else s.report('info', `transferring leadership to the preferred leader ${better.id}`)
   begin(s, role, better, 'better')
 }
 
 /**
- * Returns the follower that should lead instead of this node: one that clients can find if they
- * cannot find this node (R-E12), else one with the indexes that this node lacks (R-H8), else the
- * preferred leader. Returns null if there is none. No criterion undoes an earlier one, so
- * leadership converges.
+ * Returns the follower that should lead instead of this node: a fit one if this node is unfit
+ * (R-E12), else one that is not limited if this node is (R-H8), else the preferred leader. Returns
+ * null if there is none. No criterion undoes an earlier one, so leadership converges.
  */
 function betterLeader(s: RaftState, role: LeaderRole): Progress | null {
-  const isFit = (p: Progress): boolean =>
+  const isPrompt = (p: Progress): boolean =>
     !isBackingOff(s, p) && !isMuchSlower(s, latencyMs(s, p), s.syncMs)
   const isPreferred = ({ id }: Progress): boolean => id === s.preferredLeaderId
   const followers = eligibleFollowers(s, role)
-  if (s.listing === Listing.unlisted) {
-    const listed = followers.filter(({ listing }) => listing === Listing.listed)
-    if (listed.length > 0) return narrow(listed, isFit, isPreferred)[0]!
+  if (ranks(s, Rank.unfit)) {
+    const fit = followers.filter(p => ranks(p, Rank.fit))
+    if (fit.length > 0) return narrow(fit, isPrompt, isPreferred)[0]!
   }
-  const eligible = followers.filter(isFit)
+  const eligible = followers.filter(isPrompt)
   const preferred = eligible.find(isPreferred)
-  if (s.indexing) {
-    const indexed = eligible.filter(p => !p.indexing && !isUnlistedUnlikeLeader(s, p))
-    if (indexed.length > 0) return nextTarget(role, indexed)!
-  } else if (preferred?.indexing === true) return null
-  return preferred === undefined || isUnlistedUnlikeLeader(s, preferred) ? null : preferred
+  if (ranks(s, Rank.limited)) {
+    const unlimited = eligible.filter(p => !ranks(p, Rank.limited) && !isUnfitUnlikeLeader(s, p))
+    if (unlimited.length > 0) return nextTarget(role, unlimited)!
+  } else if (preferred !== undefined && ranks(preferred, Rank.limited)) return null
+  return preferred === undefined || isUnfitUnlikeLeader(s, preferred) ? null : preferred
 }
 
 /**
  * Returns the preferred leader if it is healthy, else the follower with the longest log; ties go to
- * the smaller id. One that clients would not find comes last, and before it one that is indexing.
+ * the smaller id. An unfit one comes last, and before it a limited one.
  */
 function bestPeer(s: RaftState, role: LeaderRole): Progress | null {
   const available = [...role.progress.values()].filter(
@@ -444,21 +439,21 @@ function bestPeer(s: RaftState, role: LeaderRole): Progress | null {
     p => isHealthy(s, p),
     p => !isBackingOff(s, p)
   )) {
-    if (p.id === s.preferredLeaderId && canServeAllRequests(s, p) && !isUnlistedUnlikeLeader(s, p))
+    if (p.id === s.preferredLeaderId && canServeAllRequests(s, p) && !isUnfitUnlikeLeader(s, p))
       return p
     if (best === null || isBetter(s, p, best)) best = p
   }
   return best
 }
 
-/** Whether the follower could serve sends and old messages at once. */
+/** Whether the follower could serve without limits at once. */
 function canServeAllRequests(s: RaftState, p: Progress): boolean {
-  return !p.indexing && isCaughtUp(s, p)
+  return !ranks(p, Rank.limited) && isCaughtUp(s, p)
 }
 
 function isBetter(s: RaftState, p: Progress, than: Progress): boolean {
-  const isUnlisted = isUnlistedUnlikeLeader(s, p)
-  if (isUnlisted !== isUnlistedUnlikeLeader(s, than)) return !isUnlisted
+  const isUnfit = isUnfitUnlikeLeader(s, p)
+  if (isUnfit !== isUnfitUnlikeLeader(s, than)) return !isUnfit
   if (canServeAllRequests(s, p) !== canServeAllRequests(s, than)) return canServeAllRequests(s, p)
   if (p.matchIndex !== than.matchIndex) return p.matchIndex > than.matchIndex
   return p.id < than.id

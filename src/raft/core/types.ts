@@ -12,10 +12,10 @@ import type {
   EntryKind,
   EntrySummary,
   HelloFacts,
-  Listing,
   Member,
   Message,
   NodeId,
+  Rank,
   RejectCode,
   SnapshotFacts,
   Uid
@@ -81,10 +81,8 @@ export type Event =
        */
       readonly trimTo?: number
     }
-  /** Name servers have started or stopped listing this node. */
-  | { readonly kind: 'listing'; readonly listing: Listing }
-  /** This node cannot serve all of tiered storage yet, or can again (R-H8). */
-  | { readonly kind: 'indexing'; readonly indexing: boolean }
+  /** This node's rank has changed. */
+  | { readonly kind: 'rank'; readonly rank: Rank }
   /**
    * The outgoing connection is established and the peer accepted our Hello. Also after each
    * reconnect.
@@ -426,7 +424,7 @@ export interface PeerStatus {
   readonly trimTo: number
   /** Latency of its disk, by its last report. */
   readonly syncMs: number
-  readonly listing: Listing
+  readonly rank: Rank
   readonly result: AppendResult
 }
 
@@ -460,9 +458,9 @@ export interface RaftCore {
   readonly commitIndex: number
   /** The commit index that this follower's leader has announced; otherwise 0. */
   readonly leaderCommit: number
-  readonly listing: Listing
-  /** Whether this node follows a leader that no name server lists. */
-  readonly leaderUnlisted: boolean
+  readonly rank: Rank
+  /** Whether this node follows a leader whose rank is `unfit`. */
+  readonly leaderUnfit: boolean
   readonly firstIndex: number
   readonly lastIndex: number
   readonly lastTerm: number

@@ -142,17 +142,14 @@ export class Driver {
       () => (this.#ended ? -1 : core.term),
       snapshotId => this.snapshots.manifestOf(snapshotId)
     )
-    let indexing = false
     this.#ticker = new Ticker(platform.clock, timings.tickMs, count => {
       const statuses = core.peerStatuses()
       this.watch.tick(statuses)
       this.handshakes.recordAcknowledged(statuses, log)
       this.lags.tick()
       if (core.maySkipNext) this.applier.skipNext()
-      if (indexing !== host.isIndexing()) {
-        indexing = !indexing
-        this.deliver({ kind: 'indexing', indexing })
-      }
+      const rank = host.rank()
+      if (rank !== core.rank) this.deliver({ kind: 'rank', rank })
       for (const peer of this.transport.takePartialSenders(core.role === 'leader'))
         this.push({ kind: 'contact', peer })
       if (core.mayHandOverIn(count)) this.flushProposals()

@@ -34,7 +34,7 @@ export interface DriverHost {
   derivedBytes(): Promise<number>
   isTrimming(): boolean
   mustWait(): boolean
-  isIndexing(): boolean
+  rank(): number
   repliesHandled(): void
   saveState: ((path: string, isUrgent: boolean) => Promise<SavedState>) | null
   /** The node has stopped itself; close everything. */

@@ -95,6 +95,7 @@ function makeCore(options: RaftOptions, timings: RaftTimings, log: RaftLog): Raf
     })),
     joinsOnly: options.part === 'slave',
     preferredLeaderId,
+    rankReasons: options.rankReasons,
     segmentBytes,
     seed: platform.random.below(SEED_LIMIT),
     newClusterId: platform.random.bytes(CLUSTER_ID_BYTES).toString('hex'),

@@ -1,5 +1,5 @@
 import type { Clock, DiskSpace } from '../../platform/index.ts'
-import { Listing, type SnapshotFacts } from '../core/index.ts'
+import { Rank, type SnapshotFacts } from '../core/index.ts'
 import {
   discardBefore,
   type Manifest,
@@ -115,7 +115,7 @@ export class Node implements RaftNode {
       derivedBytes: async () => (await machine.derivedBytes?.()) ?? 0,
       isTrimming: () => machine.isTrimming?.() === true,
       mustWait: () => machine.mustWait?.() === true,
-      isIndexing: () => machine.isIndexing?.() === true,
+      rank: () => machine.rank?.() ?? Rank.unknown,
       repliesHandled: () => machine.repliesHandled?.(),
       saveState: machine.saveState?.bind(machine) ?? null,
       fatal: reason => this.#fatal(reason)
@@ -192,15 +192,8 @@ export class Node implements RaftNode {
     if (this.#phase === 'running') this.#driver.watch.updateSpace(space, trimTo)
   }
 
-  listed(isListed: boolean | null): void {
-    const value = isListed ? Listing.listed : Listing.unlisted
-    const listing = isListed === null ? Listing.unknown : value
-    if (listing === this.#driver.core.listing || this.#phase !== 'running') return
-    this.#driver.deliver({ kind: 'listing', listing })
-  }
-
-  get leaderUnlisted(): boolean {
-    return this.#driver.core.leaderUnlisted
+  get leaderUnfit(): boolean {
+    return this.#driver.core.leaderUnfit
   }
 
   timeMs(): number {

@@ -1,4 +1,4 @@
-import { AppendResult, FREE_PERMILLE_MIN, Listing } from '../core/index.ts'
+import { AppendResult, FREE_PERMILLE_MIN, Rank } from '../core/index.ts'
 import type { MemberStatus, PeerStatus, RaftCounters, RaftOptions } from '../types.ts'
 import type { Driver } from './driver.ts'
 
@@ -59,7 +59,7 @@ export function memberStatuses(driver: Driver, options: RaftOptions): MemberStat
         ? watch.level !== 'ok'
         : peer !== undefined && peer.freePermille < FREE_PERMILLE_MIN,
       paused: peer?.result === AppendResult.diskFull,
-      unlisted: (isSelf ? core.listing : peer?.listing) === Listing.unlisted,
+      unfit: ((isSelf ? core.rank : (peer?.rank ?? 0)) & Rank.unfit) !== 0,
       clockAheadMs: reading === null ? null : entryClock.aheadMs(reading),
       syncMs: isSelf ? watch.latencyMs : peer?.active === true ? peer.syncMs : null,
       roundTripMs: isSelf ? null : transport.roundTripMsOf(id),

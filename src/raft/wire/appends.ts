@@ -3,8 +3,14 @@
  * hand-coded instead of using a field table (messages.ts): 0.5 µs instead of 0.7 to 1.1 to write
  * one, 0.5 instead of 1.4 to 1.9 to read one. The encoding is still protobuf.
  */
-import type { AppendMessage, AppendReplyMessage, AppendResult, Listing } from '../core/types.ts'
+import {
+  type AppendMessage,
+  type AppendReplyMessage,
+  type AppendResult,
+  Rank
+} from '../core/types.ts'
 import { FieldReader, FieldWriter } from './fields.ts'
+import { WireError } from './frame.ts'
 
 /** All numbers of either message, and the tags and lengths of its strings. */
 const NUMBERS_BYTES = 192
@@ -28,7 +34,7 @@ export function encodeAppend(message: AppendMessage): Buffer {
   writer.uint(10, message.streamSeq)
   writer.uint(11, message.toIncarnation)
   writer.string(12, message.toUid)
-  writer.bool(13, message.unlisted)
+  writer.bool(13, message.unfit)
   return writer.finish()
 }
 
@@ -48,7 +54,7 @@ export function decodeAppend(header: Buffer): AppendMessage {
     streamSeq: 0,
     toIncarnation: 0,
     toUid: '',
-    unlisted: false
+    unfit: false
   }
   const reader = new FieldReader(header)
   for (let field = reader.next(); field !== 0; field = reader.next()) {
@@ -64,7 +70,7 @@ export function decodeAppend(header: Buffer): AppendMessage {
     else if (field === 10) message.streamSeq = reader.uint()
     else if (field === 11) message.toIncarnation = reader.uint()
     else if (field === 12) message.toUid = reader.string()
-    else if (field === 13) message.unlisted = reader.bool()
+    else if (field === 13) message.unfit = reader.bool()
     else reader.skip()
   }
   return message
@@ -90,8 +96,8 @@ export function encodeAppendReply(message: AppendReplyMessage): Buffer {
   writer.string(16, message.nodeUid)
   writer.uint(17, message.settled)
   writer.uint(18, message.trimTo)
-  writer.uint(19, message.listing)
-  writer.bool(20, message.indexing)
+  writer.uint(19, message.rank & ~Rank.limited)
+  writer.bool(20, message.rank >= Rank.limited)
   writer.uint(21, message.syncMs)
   return writer.finish()
 }
@@ -116,12 +122,12 @@ export function decodeAppendReply(header: Buffer): AppendReplyMessage {
     trimTo: 0,
     diskOk: false,
     syncMs: 0,
-    listing: 0 as Listing,
-    indexing: false,
+    rank: 0,
     streamSeq: 0,
     incarnation: 0,
     nodeUid: ''
   }
+  let isLimited = false
   const reader = new FieldReader(header)
   for (let field = reader.next(); field !== 0; field = reader.next()) {
     if (field === 1) message.term = reader.uint()
@@ -142,10 +148,13 @@ export function decodeAppendReply(header: Buffer): AppendReplyMessage {
     else if (field === 16) message.nodeUid = reader.string()
     else if (field === 17) message.settled = reader.uint()
     else if (field === 18) message.trimTo = reader.uint()
-    else if (field === 19) message.listing = reader.uint() as Listing
-    else if (field === 20) message.indexing = reader.bool()
+    else if (field === 19) message.rank = reader.uint()
+    else if (field === 20) isLimited = reader.bool()
     else if (field === 21) message.syncMs = reader.uint()
     else reader.skip()
   }
+  if (message.rank > Rank.unfit)
+    throw new WireError(`AppendReply.rank is ${message.rank}, expected 0 to ${Rank.unfit}`)
+  if (isLimited) message.rank += Rank.limited
   return message
 }

@@ -20,7 +20,6 @@ import { type Frame, WireError } from './frame.ts'
 import { FrameType } from './frameType.ts'
 
 const RESULT_MAX = 5
-const LISTING_MAX = 2
 const REASON_MAX = 8
 const REPAIR_RESULT_MAX = 2
 
@@ -150,7 +149,6 @@ export function decodeMessage(frame: Frame): Message | null {
     case FrameType.appendReply: {
       const message = decodeAppendReply(frame.header)
       within(message.result, RESULT_MAX, 'AppendReply.result')
-      within(message.listing, LISTING_MAX, 'AppendReply.listing')
       return message
     }
     case FrameType.keepAlive:

@@ -93,9 +93,7 @@ export class OfflineNode implements RaftNode {
 
   spaceSeen(): void {}
 
-  listed(): void {}
-
-  readonly leaderUnlisted = false
+  readonly leaderUnfit = false
 
   expediteCommitNotices(): void {}
 

@@ -12,7 +12,7 @@ const NOWHERE = '127.0.0.1:1'
 const HANDED_OVER_MS = 8_000
 
 const knowsAll = ({ store }: Broker): boolean =>
-  store.raft.status().members.every(({ active, unlisted }) => active && !unlisted)
+  store.raft.status().members.every(({ active, unfit }) => active && !unfit)
 
 t.test('a leader that no name server lists hands over to a member that one lists', async t => {
   const { server } = await startNameServer(t)
@@ -22,7 +22,7 @@ t.test('a leader that no name server lists hands over to a member that one lists
   lost.config.update([['namesrvAddr', NOWHERE]])
   const { selfId } = lost.store.raft.status()
   await until(() =>
-    leader.store.raft.status().members.some(({ id, unlisted }) => id === selfId && unlisted)
+    leader.store.raft.status().members.some(({ id, unfit }) => id === selfId && unfit)
   )
   const rejected = await leader.store.raft.handOver(selfId)
   t.match(rejected, { ok: false, reason: /see its namesrvAddr/ })
@@ -38,7 +38,7 @@ t.test('without any name server, the leader stays', async t => {
   await until(() => knowsAll(leader))
   const { term } = leader.store.raft
   await names.stop()
-  await until(() => leader.store.raft.status().members.every(({ unlisted }) => unlisted))
+  await until(() => leader.store.raft.status().members.every(({ unfit }) => unfit))
   await pause(platform.clock, HANDED_OVER_MS)
   await startNameServer(t, { settings: { listenPort: String(port) } })
   await until(() => knowsAll(leader))

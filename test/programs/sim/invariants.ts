@@ -201,7 +201,7 @@ export class Checker {
       saveState: (path, isUrgent) =>
         store.saveState?.(path, isUrgent) ?? Promise.reject(new Error('there is no state to save')),
       mustWait: () => store.mustWait?.() === true,
-      isIndexing: () => store.isIndexing?.() === true
+      rank: () => store.rank?.() ?? 0
     }
   }
 

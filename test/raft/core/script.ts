@@ -1,13 +1,19 @@
 import {
   type Limits,
-  Listing,
   type MembershipChange,
-  type NodeId
+  type NodeId,
+  Rank
 } from '../../../src/raft/core/index.ts'
 import { Cluster } from './cluster.ts'
 import type { TestEntry } from './invariants.ts'
 import { isKeyEffect, showEffect, showMessage } from './show.ts'
 import type { NodeSettings, TestNode, TestSnapshot } from './testNode.ts'
+
+const LISTINGS: Record<string, Rank> = {
+  unknown: Rank.unknown,
+  listed: Rank.fit,
+  unlisted: Rank.unfit
+}
 
 /**
  * The commands of the golden scripts. Every step is explicit. `tick`, `deliver`, `save` and `write`
@@ -164,10 +170,16 @@ export class Script {
       ),
     listing: words =>
       this.#each(words[0], node =>
-        node.step({ kind: 'listing', listing: Listing[words[1] as keyof typeof Listing] })
+        node.step({
+          kind: 'rank',
+          rank: ((node.core?.rank ?? 0) & Rank.limited) + LISTINGS[words[1]!]!
+        })
       ),
     indexing: words =>
-      this.#each(words[0], node => node.step({ kind: 'indexing', indexing: words[1] === 'on' })),
+      this.#each(words[0], node => {
+        const limited = words[1] === 'on' ? Rank.limited : 0
+        node.step({ kind: 'rank', rank: ((node.core?.rank ?? 0) & ~Rank.limited) + limited })
+      }),
     transfer: words =>
       this.#each(words[0], node => node.step({ kind: 'transfer', target: words[1] ?? null })),
     add: (words, named) =>

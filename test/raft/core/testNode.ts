@@ -21,6 +21,7 @@ import {
   type Truncation
 } from '../../../src/raft/core/index.ts'
 import { RaftState } from '../../../src/raft/core/state.ts'
+import { RANK_REASONS } from '../../../src/store/openedStore.ts'
 import type { Invariants, TestEntry } from './invariants.ts'
 
 export type AppendOwn = Extract<Effect, { kind: 'appendOwn' }>
@@ -248,7 +249,7 @@ export class TestNode {
       limits: this.settings.limits
     }
     this.ended = ''
-    this.state = new RaftState(options)
+    this.state = new RaftState({ ...options, rankReasons: RANK_REASONS })
     this.core = new Raft(options, this.state)
     this.committed = this.core.commitIndex
     this.applied = this.stateLost

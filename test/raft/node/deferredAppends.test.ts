@@ -18,7 +18,7 @@ function leader() {
   const submit = (fields: Partial<AppendMessage>, isNotice = false): void => {
     const message: AppendMessage = {
       ...{ type: 'append', term: 1, leaderId: 'n0', prevTerm: 1, count: 0, payloadBytes: 0 },
-      ...{ readSeq: 0, logStart: 1, toIncarnation: 1, unlisted: false, toUid: 'u1' },
+      ...{ readSeq: 0, logStart: 1, toIncarnation: 1, unfit: false, toUid: 'u1' },
       ...{ prevIndex: lastIndex, commit, streamSeq: ++streamSeq, ...fields }
     }
     lastIndex += message.count

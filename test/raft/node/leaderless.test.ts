@@ -21,7 +21,7 @@ function member(id: string, changes: Partial<MemberStatus> = {}): MemberStatus {
     active: false,
     diskFull: false,
     paused: false,
-    unlisted: false,
+    unfit: false,
     clockAheadMs: 0,
     syncMs: null,
     roundTripMs: null,

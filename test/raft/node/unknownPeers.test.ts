@@ -248,7 +248,7 @@ t.test('a member that sends nonsense loses its connection and nothing else', asy
             logStart: 1,
             streamSeq: 1,
             toIncarnation: 1,
-            unlisted: false,
+            unfit: false,
             toUid: ''
           } as const
           const { type, header } = encodeMessage(message)

@@ -26,7 +26,7 @@ const tables = {
     streamSeq: ['uint64', 10],
     toIncarnation: ['uint64', 11],
     toUid: ['string', 12],
-    unlisted: ['bool', 13]
+    unfit: ['bool', 13]
   }),
   appendReply: codec('AppendReply', {
     term: ['uint64', 1],
@@ -48,8 +48,8 @@ const tables = {
     nodeUid: ['string', 16],
     settled: ['uint64', 17],
     trimTo: ['uint64', 18],
-    listing: ['uint64', 19],
-    indexing: ['bool', 20]
+    fitness: ['uint64', 19],
+    limited: ['bool', 20]
   })
 }
 
@@ -82,7 +82,7 @@ const append = (number: number, id: string): AppendMessage => ({
   logStart: number,
   streamSeq: number,
   toIncarnation: number,
-  unlisted: number % 2 === 1,
+  unfit: number % 2 === 1,
   toUid: id
 })
 
@@ -104,8 +104,7 @@ const appendReply = (number: number, id: string): AppendReplyMessage => ({
   trimTo: number,
   diskOk: number % 2 === 1,
   syncMs: number,
-  listing: (number % 3) as 0 | 1 | 2,
-  indexing: number % 2 === 1,
+  rank: (number % 3) + 4 * (number % 2),
   streamSeq: number,
   incarnation: number,
   nodeUid: id
@@ -124,7 +123,8 @@ t.test('appends and their replies are protobuf, whatever number or id they conta
       const sent = append(number, id)
       const reply = appendReply(number, id)
       const { type: _append, ...appendFields } = sent
-      const { type: _reply, ...replyFields } = reply
+      const { type: _reply, rank, ...others } = reply
+      const replyFields = { ...others, fitness: rank % 4, limited: rank >= 4 }
       const [written, writtenReply] = [sent, reply].map(message =>
         Buffer.from(encodeMessage(message).header)
       )

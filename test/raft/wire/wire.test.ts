@@ -82,7 +82,7 @@ const messages: Message[] = [
     logStart: 1,
     streamSeq: 11,
     toIncarnation: 12,
-    unlisted: true,
+    unfit: true,
     toUid: 'ef'
   },
   {
@@ -103,8 +103,7 @@ const messages: Message[] = [
     trimTo: 1_073_741_824,
     diskOk: true,
     syncMs: 12,
-    listing: 2,
-    indexing: true,
+    rank: 6,
     streamSeq: 10,
     incarnation: 11,
     nodeUid: 'ab'

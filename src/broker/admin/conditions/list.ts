@@ -245,9 +245,7 @@ export const conditions: readonly Condition[] = [
     severity: 'critical',
     says: 'No name server lists the leader, so clients do not find it',
     find({ registration, store, term }) {
-      const isUnlisted = term.isActive
-        ? ownStatus(store)?.unlisted === true
-        : store.raft.leaderUnlisted
+      const isUnlisted = term.isActive ? ownStatus(store)?.unfit === true : store.raft.leaderUnfit
       if (!isUnlisted || registration.hasNoNameServers) return null
       return registration.failures.join('; ')
     }

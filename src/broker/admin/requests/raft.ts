@@ -49,11 +49,12 @@ function catchUpInfo(catchUp: MemberStatus['catchUp']): Partial<RaftMemberInfo> 
   }
 }
 
-function memberInfo({ catchUp, ...member }: MemberStatus): RaftMemberInfo {
+function memberInfo({ catchUp, unfit, ...member }: MemberStatus): RaftMemberInfo {
   const { raftAddress, brokerAddress, clockAheadMs, syncMs, roundTripMs, problem, ...rest } = member
   return {
     ...catchUpInfo(catchUp),
     ...rest,
+    unlisted: unfit,
     ...(clockAheadMs === null ? {} : { clockAheadMs }),
     ...(syncMs === null ? {} : { syncMs }),
     ...(roundTripMs === null ? {} : { roundTripMs }),

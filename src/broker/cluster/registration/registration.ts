@@ -171,13 +171,13 @@ export class Registration {
    */
   #checkListed(): void {
     const { raft } = this.#store
-    const isLeaderUnlisted = raft.leaderUnlisted
+    const isLeaderUnlisted = raft.leaderUnfit
     if ((isLeaderUnlisted || this.requests.isReadFollower) && this.#isMember())
       for (const nameServer of this.#nameServers)
         if (nameServer.lists(REREGISTER_MS) === false) nameServer.register()
     const freshMs = isLeaderUnlisted ? LOST_MS : Number.POSITIVE_INFINITY
     const listed = this.#nameServers.map(nameServer => nameServer.lists(freshMs))
-    raft.listed(listed.includes(true) ? true : listed.includes(null) ? null : false)
+    this.#store.setListed(listed.includes(true) ? true : listed.includes(null) ? null : false)
   }
 
   /** Registers after a change of leader or topics: the responses show who missed it (R-E17). */

@@ -104,8 +104,8 @@ class HealthyFollowers {
     const [dueIndex = 0, lastIndex = 0] = this.#commitIndexes
     this.#commitIndexes = [lastIndex, group.commitIndex]
     const checks = new Map<number, number>()
-    for (const { id, role, connected, active, unlisted, matchIndex } of group.members) {
-      const isReachable = connected && active && !unlisted
+    for (const { id, role, connected, active, unfit, matchIndex } of group.members) {
+      const isReachable = connected && active && !unfit
       if (id === group.selfId || role !== 'voter' || !isReachable || matchIndex < dueIndex) continue
       const brokerId = followerBrokerId(id)
       checks.set(brokerId, (this.#checks.get(brokerId) ?? 0) + 1)
