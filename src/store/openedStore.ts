@@ -23,7 +23,6 @@ import type { StoreCounters } from './counters.ts'
 import { FeatureLevel } from './featureLevel.ts'
 import { CompactedLookups } from './features/compaction/compactedLookups.ts'
 import type { SendPosition } from './features/sendIds/sendIds.ts'
-import type { TieredStatus, TieredStore } from './features/tiered/tieredService.ts'
 import { Machine } from './machine.ts'
 import { PageIndex } from './pages/pageIndex.ts'
 import { PageReader } from './pages/pageReader.ts'
@@ -44,6 +43,7 @@ import { StoreClock } from './storeClock.ts'
 import type { StoreParts } from './storeParts.ts'
 import { encodeCommand } from './tables/commandCodec.ts'
 import type { Tables } from './tables/tables.ts'
+import type { TieredStatus, TieredStore } from './tieredService.ts'
 
 const STOP_GRACE_MS = 3_000
 /** Unwritten values get a quarter of the share `state`. More only makes checkpoints longer. */

@@ -1,8 +1,8 @@
 import type { Logger, Platform } from '../platform/index.ts'
 import type { ProposalSource, RaftNode, RaftOptions, StateMachine } from '../raft/index.ts'
 import type { KeyValueStore } from './database/keyValueStore.ts'
-import type { OpenTieredStore } from './features/tiered/tieredService.ts'
 import type { PullLimits } from './read/pull.ts'
+import type { OpenTieredStore } from './tieredService.ts'
 
 /**
  * Times in ms, sizes in bytes. Brackets name RocketMQ's configuration keys (`MessageStoreConfig`,

@@ -3,7 +3,6 @@ import type { WriteGate } from './append/writeGate.ts'
 import type { Restored } from './checkpoint/restore.ts'
 import type { StoreCounters } from './counters.ts'
 import type { KeyValueStore } from './database/keyValueStore.ts'
-import type { OpenTieredStore } from './features/tiered/tieredService.ts'
 import type { KeyIndex } from './keys/keyIndex.ts'
 import type { StoreEvents } from './listeners.ts'
 import type { QueueFiles } from './queues/queueFiles.ts'
@@ -14,6 +13,7 @@ import type { StateIntegrityHost } from './repair/stateIntegrity.ts'
 import type { RetentionSettings } from './retention/retention.ts'
 import type { StoreLock } from './storeLock.ts'
 import type { Tables } from './tables/tables.ts'
+import type { OpenTieredStore } from './tieredService.ts'
 
 /** Everything that one opening of the store consists of (openStore.ts). */
 export interface StoreParts {

@@ -12,7 +12,6 @@ import {
 } from '../../protocol/index.ts'
 import { ENTRY_HEADER_BYTES, EntryKind, ifDamaged } from '../../raft/index.ts'
 import type { KeyValueStore } from '../database/keyValueStore.ts'
-import { BucketWait, limited } from '../features/tiered/bucketWait.ts'
 import {
   estimateStoreTime,
   rangeOfTime,
@@ -36,6 +35,7 @@ import {
 } from '../storedMessageView.ts'
 import type { Tables } from '../tables/tables.ts'
 import { writtenOffAt } from '../values/writtenOff.ts'
+import { BucketWait, limited } from './bucketWait.ts'
 import { DeliveryPool, LARGE_MESSAGE_BYTES } from './deliveryPools.ts'
 import { hashesOf, KeyCandidates, type KeySelection } from './keyCandidates.ts'
 import { type PullLimits, REPAIR_TIMEOUT_MS } from './pull.ts'

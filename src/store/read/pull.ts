@@ -4,9 +4,9 @@
  */
 
 import type { MemoryReservation } from '../../platform/index.ts'
-import type { BucketWait } from '../features/tiered/bucketWait.ts'
 import { StoredMessageView } from '../storedMessageView.ts'
 import { tagsHash } from '../tagsCode.ts'
+import type { BucketWait } from './bucketWait.ts'
 
 export interface PullRequest {
   topic: string

@@ -4,10 +4,10 @@
  */
 
 import type { Entry, LogReader } from '../../raft/index.ts'
-import { limited } from '../features/tiered/bucketWait.ts'
 import type { LogRanges, PageReader } from '../pages/pageReader.ts'
 import type { StoreTables } from '../tables/tables.ts'
 import { writtenOffAt } from '../values/writtenOff.ts'
+import { limited } from './bucketWait.ts'
 import type { PullRequest } from './pull.ts'
 
 /** The log as pulls need it. */

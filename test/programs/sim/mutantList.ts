@@ -515,7 +515,7 @@ export const MUTANTS: readonly Mutant[] = [
     'M32',
     'the log is trimmed beyond a half message that is in doubt',
     'test',
-    'store/features/tiered/trims.js',
+    'store/metadata/trims.js',
     "if (position > Math.min(...tables.collect('oldestOnDisk')))",
     'if (position < 0)',
     { test: 'store/features/transactions.test.js' }

@@ -1,10 +1,10 @@
 import type { GroupsView } from '../../metadata/groups.ts'
 import { moveOffset, type OffsetTables } from '../../metadata/offsets.ts'
 import type { TopicsView } from '../../metadata/topics.ts'
+import type { TrimView } from '../../metadata/trims.ts'
 import { isLastCopy, readRelocated } from '../../state/relocated.ts'
 import { command, type Table } from '../../state/table.ts'
 import type { TieredView } from '../tiered/tiered.ts'
-import type { TrimView } from '../tiered/trims.ts'
 import { type PopCheckpoint, PopTable, type PopView } from './pop.ts'
 import {
   decodeAcks,

@@ -1,9 +1,9 @@
 import { topicRecordsOf } from '../../epochs/topicEpochs.ts'
 import type { TopicsView } from '../../metadata/topics.ts'
+import { oldestReadable, type TrimView } from '../../metadata/trims.ts'
 import { command, type Dispatcher, type EntryInfo, type Table } from '../../state/table.ts'
 import type { ValueTables } from '../../values/table.ts'
 import { type TieredChange, TieredTable, type TieredView } from './tiered.ts'
-import { oldestReadable, type TrimView } from './trims.ts'
 
 export interface Own {
   readonly tiered: TieredTable

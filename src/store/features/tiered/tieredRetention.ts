@@ -6,6 +6,7 @@
 
 import type { Logger } from '../../../platform/index.ts'
 import type { RaftNode, SegmentInfo } from '../../../raft/index.ts'
+import { oldestReadable } from '../../metadata/trims.ts'
 import type { WholeLog } from '../../read/wholeLog.ts'
 import { backlogsText } from '../../retention/backlogReport.ts'
 import { keepsUnfinished, type PolicySettings } from '../../retention/diskPolicy.ts'
@@ -19,7 +20,6 @@ import {
 } from '../../retention/unconsumed.ts'
 import type { Tables } from '../../tables/tables.ts'
 import type { StoredSegment } from './tiered.ts'
-import { oldestReadable } from './trims.ts'
 
 export interface TieredSettings extends PolicySettings {
   /** Infinite for no limit. */

@@ -1,4 +1,4 @@
-import type { Clock } from '../../../platform/index.ts'
+import type { Clock } from '../../platform/index.ts'
 
 /** The limit while reads from the bucket fail, ms. It is enough to get a cached block. */
 const FAILING_MS = 5

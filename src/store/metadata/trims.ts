@@ -1,7 +1,7 @@
 /** The start of the log, as decided by the group. */
 
-import { command, type Dispatcher, type Table } from '../../state/table.ts'
-import type { TieredTable } from './tiered.ts'
+import type { TieredTable } from '../features/tiered/tiered.ts'
+import { command, type Dispatcher, type Table } from '../state/table.ts'
 
 /** Index and position of the log's first entry. */
 export interface LogStart {
