@@ -48,15 +48,16 @@ export class CollectedChanges implements Omit<Applied, keyof TableChanges> {
   }
   kinds = 0
 
-  /** Adds what the tables have collected. Returns null if nothing changed at all. */
-  complete(tables: Tables): (Applied & this) | null {
-    const lists = this as Record<string, unknown>
-    if (this.arrivals.length > 0) this.kinds |= KIND_BITS.arrivals
-    for (const { name, take } of CHANGE_LISTS) {
+  /** Adds what the tables have collected. */
+  takeLists(tables: Tables): void {
+    for (const { name, take } of tables.changeLists) {
       const list = take(tables)
-      lists[name] = list
-      if (list.length > 0) this.kinds |= KIND_BITS[name as ChangeKind]
+      if (list.length === 0) continue
+      ;(this as Record<string, unknown>)[name] = list
+      this.kinds |= KIND_BITS[name as ChangeKind]
     }
-    return this.kinds === 0 ? null : (this as this & TableChanges)
   }
 }
+
+// A list that no table has filled is empty.
+for (const { name } of CHANGE_LISTS) Object.assign(CollectedChanges.prototype, { [name]: [] })

@@ -66,8 +66,7 @@ export {
   type PopQueueRef
 } from './features/pop/popTypes.ts'
 export { popQueueName } from './features/pop/queueName.ts'
-export { bindSendId, type SendPosition } from './features/sendIds/sendIds.ts'
-export type { TimePrecision } from './features/tiered/tieredTimes.ts'
+export { bindSendId } from './features/sendIds/sendIds.ts'
 export { findTimers } from './features/timers/findTimers.ts'
 export { compareTimers, type TimerRef } from './features/timers/timers.ts'
 export type { UnresolvedTransaction } from './features/transactions/transactions.ts'
@@ -94,7 +93,7 @@ export type { QueueUnit } from './queues/consumeQueue.ts'
 export type { BucketWait } from './read/bucketWait.ts'
 export { DeliveryPool, LARGE_MESSAGE_BYTES } from './read/deliveryPools.ts'
 export { forkedMessages } from './read/forkedMessages.ts'
-export { PRELOAD_MESSAGES } from './read/lookups.ts'
+export { PRELOAD_MESSAGES, type TimePrecision } from './read/lookups.ts'
 export {
   FILTER_WORK_MAX,
   type MessageFilter,
@@ -125,7 +124,8 @@ export type { Store, WritableStore } from './store.ts'
 export { MARKERS_TOPIC, StoredMessageView } from './storedMessageView.ts'
 export { assertNoForeignFiles, assertNoStore, OWN_NAMES as storeNames } from './storeOwner.ts'
 export type { Command } from './tables/commands.ts'
-export type { StoreTables } from './tables/tables.ts'
+export type { SendPosition } from './tables/sendIdCodec.ts'
+export { MissingFeatureError, type StoreTables } from './tables/tables.ts'
 export type { OpenTieredStore } from './tieredService.ts'
 export { byteString, isOnDisk, type ValuePage } from './values/diskValues.ts'
 export { LITE_STARTS } from './values/liteStarts.ts'

@@ -16,7 +16,6 @@ import type { Appender } from './append/appender.ts'
 import type { CommandBatch, MessageBatch } from './append/batch.ts'
 import { type Applied, CollectedChanges, KIND_BITS } from './applied.ts'
 import type { StoreCounters } from './counters.ts'
-import { RecentSends } from './features/sendIds/sendIds.ts'
 import { topicSeed } from './keyHash.ts'
 import type { KeyIndex } from './keys/keyIndex.ts'
 import { addKeys } from './keys/keySink.ts'
@@ -30,7 +29,8 @@ import type { CommandResult, QueueRef } from './state/types.ts'
 import { belongsToQueue, StoredMessageView } from './storedMessageView.ts'
 import { decodeCommands, FLAG_COMMANDS_TRAILER, trailerStart } from './tables/commandCodec.ts'
 import { COMMAND_TYPES, type Command } from './tables/commands.ts'
-import { MESSAGE_HOOKS, type Tables } from './tables/tables.ts'
+import { type SendIds, takeSendIds } from './tables/sendIdCodec.ts'
+import { MESSAGE_FEATURES, type Tables } from './tables/tables.ts'
 import { tagsCodeOf } from './tagsCode.ts'
 import { writtenOff, writtenOffAt, writtenOffBefore } from './values/writtenOff.ts'
 
@@ -67,8 +67,7 @@ export interface QueueEnd {
 }
 
 export interface MachineHost {
-  /** Memory for the ids of recent sends. */
-  readonly sendIdBytes: number
+  readonly sendIds: SendIds | null
   readonly queues: QueueTable
   readonly tables: Tables
   /** null if messageIndexEnable is off. */
@@ -92,8 +91,8 @@ export class Machine implements QueueChanges {
   appliedIndex: number
   /** End of the last applied entry in the log, in bytes. */
   appliedPosition: number
-  /** The applied sends that have ids. Replayed entries count, so most survive a crash. */
-  readonly sends: RecentSends
+  /** Whether an entry was applied only in part. No checkpoint may contain that. */
+  hasFailed = false
   /** Called once, when the entry that is being applied is complete. */
   afterEntry: (() => void) | null = null
   #ends: readonly QueueEnd[]
@@ -101,12 +100,13 @@ export class Machine implements QueueChanges {
   #lostPosition = -1
   #arrivals: ConsumeQueue[] = []
   #changes = new CollectedChanges()
+  /** Whether a table has run since the last apply, and may have changes to report. */
+  #tablesRan = true
   #ownBatches: (MessageBatch | CommandBatch)[] = []
   #ownResults: (readonly CommandResult[])[] = []
 
   constructor(host: MachineHost, restored: RestoredIndexes, appliedPosition: number) {
     this.#host = host
-    this.sends = RecentSends.within(host.sendIdBytes)
     this.#restored = restored
     this.appliedIndex = Math.min(restored.tables, restored.queues, restored.keys)
     this.appliedPosition = appliedPosition
@@ -143,7 +143,12 @@ export class Machine implements QueueChanges {
    * rather than diverges.
    */
   apply(entries: readonly Entry[]): void {
-    for (let i = 0; i < entries.length; i++) this.#applyEntry(entries[i]!)
+    try {
+      for (let i = 0; i < entries.length; i++) this.#applyEntry(entries[i]!)
+    } catch (error) {
+      this.hasFailed = true
+      throw error
+    }
     // Acknowledge sends before waking consumers that wait.
     this.#notifyOwn()
     this.#notifyChanges()
@@ -216,11 +221,20 @@ export class Machine implements QueueChanges {
           message.queueId
         )
         this.#appendUnit(entry, queue)
-        if (fresh)
-          for (const hook of MESSAGE_HOOKS) hook(tables, message, queue.topic, entry.timeMs)
+        for (const { name, topic, field, hook } of MESSAGE_FEATURES) {
+          const isUsed = tables.used.has(name)
+          const isSelected = field === undefined ? topic === queue.topic : message[field] > 0
+          if (!isSelected && !(isUsed && (topic ?? field) === undefined)) continue
+          if (!isUsed) tables.use(name)
+          if (fresh) hook?.(tables, message, queue.topic, entry.timeMs)
+          this.#tablesRan = true
+        }
         if (intoIndex) addKeys(index, message, queue.keySeed, entry.index)
       } else {
-        if (fresh && isCopy(message)) tables.notify('copyApplied', message)
+        if (fresh && isCopy(message)) {
+          tables.notify('copyApplied', message)
+          this.#tablesRan = true
+        }
         const topic = bytes.subarray(message.topicStart, message.topicEnd)
         if (intoIndex) addKeys(index, message, topicSeed(topic), entry.index)
       }
@@ -307,7 +321,8 @@ export class Machine implements QueueChanges {
     fresh: boolean
   ): readonly CommandResult[] {
     const commands = decodeCommands(entry.bytes, start, end)
-    this.sends.takeFrom(commands, entry.position + ENTRY_HEADER_BYTES)
+    const ids = takeSendIds(commands)
+    if (ids !== undefined) this.#host.sendIds?.applied(ids, entry.position + ENTRY_HEADER_BYTES)
     if (fresh) return this.#applyCommands(entry, commands)
     if (this.#rebuilds(entry))
       for (const command of commands) COMMAND_TYPES.get(command.type)!.changeQueues?.(this, command)
@@ -358,6 +373,7 @@ export class Machine implements QueueChanges {
     for (const command of commands) {
       const result = tables.apply(command, entry.timeMs, entry.position, entryEnd)
       results.push(result)
+      this.#tablesRan = true
       counters.appliedCommands += 1
       const { sets, report, changeQueues } = COMMAND_TYPES.get(command.type)!
       changeQueues?.(this, command)
@@ -380,12 +396,15 @@ export class Machine implements QueueChanges {
 
   #notifyChanges(): void {
     const arrivals = this.#arrivals
-    this.#changes.arrivals = arrivals
-    const changes = this.#changes.complete(this.#host.tables)
-    if (changes === null) return
+    const changes = this.#changes
+    changes.arrivals = arrivals
+    if (arrivals.length > 0) changes.kinds |= KIND_BITS.arrivals
+    if (this.#tablesRan) changes.takeLists(this.#host.tables)
+    this.#tablesRan = false
+    if (changes.kinds === 0) return
     this.#changes = new CollectedChanges()
     this.#arrivals = []
-    this.#host.applied(changes, changes.kinds)
+    this.#host.applied(changes as CollectedChanges & Applied, changes.kinds)
     for (const queue of arrivals) queue.arrivedFrom = -1
   }
 }

@@ -35,7 +35,7 @@ import type { RetentionSettings } from './retention/retention.ts'
 import { WritableStore } from './store.ts'
 import { lockRealStore, type StoreLock } from './storeLock.ts'
 import type { StoreParts } from './storeParts.ts'
-import { createTables } from './tables/tables.ts'
+import { createTables, MissingFeatureError } from './tables/tables.ts'
 
 const HOUR_MS = 3_600_000
 const CONSUME_QUEUE_FILE_BYTES = 6_000_000
@@ -50,9 +50,11 @@ const DELAY_LEVEL_SECONDS = [
 /**
  * Opens the store in `options.directory`, which is created if missing, and the Raft node on top of
  * it. Nothing is applied and no port is open before `start`. Rejects with RaftStartError,
- * StateOpenError, or the disk's error.
+ * StateOpenError, MissingFeatureError, or the disk's error.
  */
 export async function openStore(requested: StoreOptions): Promise<WritableStore> {
+  if (requested.coreOnly && requested.openTieredStore)
+    throw new MissingFeatureError('tiered storage')
   const warnings = new RecentWarnings(requested.platform.clock, requested.logger)
   const options = { ...requested, logger: warnings.logger }
   const persistent = persistentOf(options, () => store.reopen())
@@ -269,7 +271,7 @@ async function openWithState(
 ): Promise<OpenedStore> {
   const { platform, logger, directory } = options
   const { events, counters } = persistent
-  const tables = createTables(bootId)
+  const tables = createTables(bootId, options.coreOnly)
   const queues = new QueueTable()
   const restored = await restore(state, tables, queues, bootId, logger)
   const fileBytes =

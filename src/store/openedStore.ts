@@ -21,15 +21,16 @@ import { DERIVED_NAMES } from './checkpoint/restore.ts'
 import { dumpState } from './checkpoint/stateDump.ts'
 import type { StoreCounters } from './counters.ts'
 import { FeatureLevel } from './featureLevel.ts'
-import { CompactedLookups } from './features/compaction/compactedLookups.ts'
-import type { SendPosition } from './features/sendIds/sendIds.ts'
+import { type FeatureLookups, featuresOf } from './features.ts'
 import { Machine } from './machine.ts'
 import { PageIndex } from './pages/pageIndex.ts'
 import { PageReader } from './pages/pageReader.ts'
 import { QueueSizes } from './queues/queueSizes.ts'
+import { Lookups } from './read/lookups.ts'
 import { REPAIR_TIMEOUT_MS } from './read/pull.ts'
 import { ReadableQueues } from './read/readableQueues.ts'
 import { Reader } from './read/reader.ts'
+import type { StoreReaderHost } from './read/readerHost.ts'
 import { WholeLog } from './read/wholeLog.ts'
 import { type DerivedDamage, DerivedRepair } from './repair/derivedRepair.ts'
 import { Scrubber, type ScrubStatus } from './repair/scrubber.ts'
@@ -39,9 +40,11 @@ import { Retention } from './retention/retention.ts'
 import { Trimmer } from './retention/trimmer.ts'
 import { lossesOfTopic } from './retention/unconsumed.ts'
 import { WriteOffs } from './retention/writeOffs.ts'
+import { Pressure } from './state/table.ts'
 import { StoreClock } from './storeClock.ts'
 import type { StoreParts } from './storeParts.ts'
 import { encodeCommand } from './tables/commandCodec.ts'
+import type { SendPosition } from './tables/sendIdCodec.ts'
 import type { Tables } from './tables/tables.ts'
 import type { TieredStatus, TieredStore } from './tieredService.ts'
 
@@ -97,7 +100,7 @@ export class OpenedStore implements StateMachine {
   readonly appender: Appender
   readonly offsets: OffsetCommits
   readonly reader: Reader
-  readonly lookups: CompactedLookups
+  readonly lookups: FeatureLookups
   readonly sizes: QueueSizes
   readonly retention: Retention
   readonly losses: Losses
@@ -115,6 +118,9 @@ export class OpenedStore implements StateMachine {
   readonly #tiered: TieredStore | null
   /** The part of the rank that `Store.setListed` decides. */
   listing: Rank = Rank.unknown
+  readonly #sendIds: { readonly bytes: number; find: OpenedStore['findSend'] } | null
+  /** The memory of the features' tables. */
+  readonly #memory: { caches: { memoryBytes: number }; state: { bytes: number } } | undefined
   #node: RaftNode | null = null
   #untrack: (() => void)[] = []
   #started = false
@@ -127,7 +133,10 @@ export class OpenedStore implements StateMachine {
     const log = (): RaftNode['log'] => this.node.log
     const leaderId = (): string | null => this.node.leaderId
     this.#parts = parts
-    tables.compacted.names.bytesMax = bufferLimit(memory, 'keyFilters')
+    const features = featuresOf(tables)
+    this.#memory = features?.budget(tables, memory)
+    const sendIds = features && new features.SendIds(memory.shares.state.limitBytes / 16)
+    this.#sendIds = sendIds
     this.tables = tables
     const valueBytes = platform.memory.shares.state.limitBytes / 4
     tables.diskValues.attach(parts.state, Math.min(valueBytes, UNWRITTEN_VALUE_BYTES_MAX))
@@ -142,7 +151,8 @@ export class OpenedStore implements StateMachine {
         pendingBytesMax: bufferLimit(memory, 'pendingAppends'),
         queues: readable,
         tables,
-        light: tables.light,
+        sendIds,
+        lightAppends: first => features && new features.LightOffsets(tables.light, first),
         counters,
         storeClock: this.storeClock,
         events,
@@ -156,11 +166,9 @@ export class OpenedStore implements StateMachine {
     )
     const pages = new PageIndex({ ...parts, clock, disk, memory, log })
     this.#pages = pages
-    const stateBytes = platform.memory.shares.state.limitBytes
-    tables.timers.limitTo(stateBytes / 4)
     this.#machine = new Machine(
       {
-        sendIdBytes: stateBytes / 16,
+        sendIds,
         pages,
         queues,
         tables,
@@ -199,29 +207,31 @@ export class OpenedStore implements StateMachine {
       pageReader,
       appliedPosition: () => machine.appliedPosition
     }
-    const lookups = new CompactedLookups({
+    // Only features use the lookups that the core lacks.
+    const lookups = new (features?.Lookups ?? (Lookups as typeof FeatureLookups))({
       ...shared,
       // Timers, transactions and pops are read in turn, so each lost one would delay all others.
       repairTimeoutMs: () => (this.writeOffs.unrepairedIndex === null ? REPAIR_TIMEOUT_MS : 0)
     })
     this.lookups = lookups
     this.sizes = new QueueSizes({ ...shared, lookups })
-    this.reader = new Reader(
-      {
-        clock,
-        blocks,
-        tables,
-        queues: readable,
-        counters,
-        whole,
-        log: () => (tables.tiered.isOn ? whole : this.node.log),
-        skipped: subject => this.appender.ready && dropIfHidden(this, subject),
-        offsetAt: (queue, position) => lookups.offsetAt(queue, position),
-        whenRebuilt: (...block) => this.#repair.whenRebuilt(...block),
-        lastMessages: lookups.lastMessages
-      },
-      parts.pullLimits
-    )
+    const readerHost: StoreReaderHost = {
+      clock,
+      blocks,
+      tables,
+      queues: readable,
+      counters,
+      whole,
+      log: () => (tables.tiered.isOn ? whole : this.node.log),
+      skipped: subject => this.appender.ready && dropIfHidden(this, subject),
+      offsetAt: (queue, position) => lookups.offsetAt(queue, position),
+      whenRebuilt: (...block) => this.#repair.whenRebuilt(...block),
+      compactedReader: queued =>
+        features
+          ? new features.CompactedReader(readerHost, lookups, parts.pullLimits, queued)
+          : undefined
+    }
+    this.reader = new Reader(readerHost, parts.pullLimits)
     this.#checkpoints = new Checkpoints(
       { ...shared, durableIndex: () => this.node.durableIndex },
       parts.checkpointIntervalMs,
@@ -305,9 +315,9 @@ export class OpenedStore implements StateMachine {
   /** Sets the Raft node. Called once, before `start`. */
   attach(node: RaftNode): void {
     this.#node = node
-    const { platform, files, index, tables } = this.#parts
+    const { platform, files, index } = this.#parts
     const { log, caches } = platform.memory.shares
-    const owners = [this.#pages, this.lookups, this.sizes, files, index, tables.compacted.names]
+    const owners = [this.#pages, this.lookups, this.sizes, files, index, this.#memory?.caches]
     // The log counts the pending bytes that it has taken.
     const takenBytes = (): number => node.log.endPosition - this.#machine.appliedPosition
     this.#untrack = [
@@ -357,7 +367,8 @@ export class OpenedStore implements StateMachine {
     const { index } = this.#parts
     // During a replay, no checkpoint captures changes of the tables.
     if (this.#machine.lagsTables) return this.#checkpoints.isBehind || index?.isBehind === true
-    if (this.tables.compacted.isFarBehind || this.tables.diskValues.isFarBehind) return true
+    if ((this.tables.pressure() & Pressure.pauseApply) !== 0 || this.tables.diskValues.isFarBehind)
+      return true
     // A leader that serves has caught up, and must not delay its responses.
     return !this.appender.ready && this.#checkpoints.drainRecords()
   }
@@ -409,7 +420,7 @@ export class OpenedStore implements StateMachine {
     return {
       status: this.#tiered?.status ?? null,
       unindexedBytes: this.#wholeLog.indexedPosition - this.#wholeLog.keptFrom(0),
-      blocker: isTieredLeader ? this.retention.tiered.blocker : null
+      blocker: isTieredLeader ? this.retention.tiered!.blocker : null
     }
   }
 
@@ -503,21 +514,20 @@ export class OpenedStore implements StateMachine {
   }
 
   get otherStateBytes(): number {
-    const { valueTable, timers } = this.#parts.tables
-    const sendIdBytes = this.#machine.sends.bytes + this.appender.sends.bytes
-    return valueTable.bytes + timers.bytes + sendIdBytes
+    const featureBytes = (this.#memory?.state.bytes ?? 0) + (this.#sendIds?.bytes ?? 0)
+    return this.tables.valueTable.bytes + featureBytes
   }
 
   /** See `Store.findSend`. */
   findSend(id: SendId): SendPosition | 'pending' | null {
-    return this.#machine.sends.find(id) ?? (this.appender.sends.find(id) && 'pending')
+    return this.#sendIds?.find(id) ?? null
   }
 
   validationRejection(freesSpace: boolean): AppendRejection | null {
     if (!freesSpace && (this.retention.diskUsage.isFull || !this.node.hasDiskSpace))
       return 'diskFull'
     const { tables, index } = this.#parts
-    if (this.#checkpoints.isBehind || index?.isBehind || tables.timers.isBehind) return 'busy'
-    return null
+    if (this.#checkpoints.isBehind || index?.isBehind) return 'busy'
+    return (tables.pressure() & Pressure.rejectSends) === 0 ? null : 'busy'
   }
 }

@@ -64,6 +64,12 @@ export interface StoreOptions {
   pullLimits?: Partial<PullLimits>
   /** How long consumer offsets are collected before they are proposed (R-A2). Default 100. */
   offsetCommitIntervalMs?: number
+  /**
+   * Opens only the tables and parts of the core; the features' members of `Store.tables` and
+   * `Store.lookups` are undefined. If the state or the log needs a feature, opening or applying
+   * fails with MissingFeatureError. Default false.
+   */
+  coreOnly?: boolean
   /** Opens the state database. Default: LevelDB in `state`. */
   openState?: ((directory: string) => Promise<KeyValueStore>) | undefined
   /** Opens the Raft node. Default: `openRaft`. */

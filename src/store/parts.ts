@@ -39,7 +39,6 @@ export type {
   TieredPoint,
   TieredView
 } from './features/tiered/tiered.ts'
-export type { TrimVerdict, TrimVerifier } from './features/tiered/tieredRetention.ts'
 export { TIMER_TOPIC } from './features/timers/timers.ts'
 export { topicSeed } from './keyHash.ts'
 export { addKeys, type KeySink } from './keys/keySink.ts'
@@ -60,5 +59,5 @@ export { lockStore } from './storeLock.ts'
 export { POINT_STATE } from './storeOwner.ts'
 export { decodeCommands, encodeCommand } from './tables/commandCodec.ts'
 export { levelDelayMs, SCHEDULE_TOPIC, tagsHash } from './tagsCode.ts'
-export type { RequestCounts, TieredHost } from './tieredService.ts'
+export type { RequestCounts, TieredHost, TrimVerdict, TrimVerifier } from './tieredService.ts'
 export { writtenOff, writtenOffBefore } from './values/writtenOff.ts'

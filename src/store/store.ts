@@ -19,8 +19,7 @@ import type { WriteGate } from './append/writeGate.ts'
 import type { Applied, Interest } from './applied.ts'
 import type { StoreCounters } from './counters.ts'
 import type { FeatureLevel } from './featureLevel.ts'
-import type { CompactedLookups } from './features/compaction/compactedLookups.ts'
-import type { SendPosition } from './features/sendIds/sendIds.ts'
+import type { FeatureLookups } from './features.ts'
 import type { StoreEvents } from './listeners.ts'
 import type { MessageInput } from './messageInput.ts'
 import type { OpenedStore, StoreRuntime, TieredRuntime } from './openedStore.ts'
@@ -38,6 +37,7 @@ import type { Activity } from './state/activity.ts'
 import type { CommandResult } from './state/types.ts'
 import type { StoreClock } from './storeClock.ts'
 import type { Command } from './tables/commands.ts'
+import type { SendPosition } from './tables/sendIdCodec.ts'
 import type { StoreTables } from './tables/tables.ts'
 
 export interface StoreHost {
@@ -321,7 +321,7 @@ export class WritableStore {
   }
 
   /** Finds single messages and positions, by offset, time or key. */
-  get lookups(): CompactedLookups {
+  get lookups(): FeatureLookups {
     return this.#current.lookups
   }
 

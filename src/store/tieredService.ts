@@ -4,7 +4,6 @@ import type { Entry, RaftNode, SavedState } from '../raft/index.ts'
 import type { Checkpoints } from './checkpoint/checkpoint.ts'
 import type { StoreCounters } from './counters.ts'
 import type { FeatureLevel } from './featureLevel.ts'
-import type { TrimVerifier } from './features/tiered/tieredRetention.ts'
 import type { KeyIndex } from './keys/keyIndex.ts'
 import type { Machine } from './machine.ts'
 import type { QueueFiles } from './queues/queueFiles.ts'
@@ -61,6 +60,21 @@ export interface RequestCounts {
   done: number
   failed: number
   bytes: number
+}
+
+export interface TrimVerdict {
+  /** Position up to which the objects were just read back and found intact. */
+  readonly intactUntil: number
+  /** Position of the first segment with a missing or damaged object; infinite if none is known. */
+  readonly lostFrom: number
+  /** Whether the bucket fails, or is too slow to wait for. */
+  readonly isStalled: boolean
+}
+
+/** Reads uploaded segments back before they are deleted locally (R-H2). */
+export interface TrimVerifier {
+  /** Resolves within seconds. Longer work continues, and counts for the next call. */
+  verify(from: number, until: number): Promise<TrimVerdict>
 }
 
 export interface TieredStore {

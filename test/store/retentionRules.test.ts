@@ -267,8 +267,8 @@ t.test('10 000 reported losses wait to be recorded; further ones are only logged
 t.test('with tiered storage, a trim is urgent only if a majority needs one', async t => {
   const { retention, facts, tables, pass } = leader({})
   Object.defineProperty(tables.tiered, 'isOn', { value: true })
-  const trims = t.capture(retention.tiered, 'trim')
-  t.capture(retention.tiered, 'expire')
+  const trims = t.capture(retention.tiered!, 'trim')
+  t.capture(retention.tiered!, 'expire')
   await retention.start()
   await pass(10_000)
   facts.peers = full(1)

@@ -5,11 +5,11 @@ import type { SegmentInfo } from '../../src/raft/index.ts'
 import {
   TieredRetention,
   type TieredRetentionHost,
-  type TieredSettings,
-  type TrimVerdict
+  type TieredSettings
 } from '../../src/store/features/tiered/tieredRetention.ts'
 import { holdCommand } from '../../src/store/retention/holds.ts'
 import { ALL_ACTIVE } from '../../src/store/state/activity.ts'
+import type { TrimVerdict } from '../../src/store/tieredService.ts'
 import type { Command } from '../../src/store/tables/commands.ts'
 import { createTables } from '../../src/store/tables/tables.ts'
 import { RecordingLogger } from '../helpers/recordingLogger.ts'

@@ -10,15 +10,14 @@ import type { Timer } from '../../platform/index.ts'
 import type { SendId } from '../../protocol/index.ts'
 import { ENTRY_HEADER_BYTES, type Proposal, type ProposalSource } from '../../raft/index.ts'
 import { baseOffsetAfter, type Epoch } from '../epochs/epochs.ts'
-import { LightOffsets } from '../features/lite/lightOffsets.ts'
-import type { LightQueue } from '../features/lite/lightQueue.ts'
-import { RecentSends, SEND_ID_BYTES_MAX } from '../features/sendIds/sendIds.ts'
 import type { MessageInput } from '../messageInput.ts'
 import { CLUSTER, type Payer } from '../payer.ts'
+import type { LightAppends, LightQueueState } from '../state/optional.ts'
 import type { CommandResult } from '../state/types.ts'
 import { belongsToQueue } from '../storedMessageView.ts'
 import { encodeCommand, TRAILER_LENGTH_BYTES } from '../tables/commandCodec.ts'
 import type { Command } from '../tables/commands.ts'
+import { SEND_ID_BYTES_MAX } from '../tables/sendIdCodec.ts'
 import {
   APPEND_BYTES_MAX,
   APPEND_TIMEOUT_MS,
@@ -48,6 +47,7 @@ import { TopicCursor } from './topicCursor.ts'
 import { TopicCursors } from './topicCursors.ts'
 
 const NO_COMMANDS: readonly never[] = []
+const NO_OFFSETS = new Uint8Array(0)
 /** Batch size above which the fixed cost of an entry is negligible. */
 const ENOUGH_BYTES = 64 * 1024
 /**
@@ -58,8 +58,6 @@ const PENDING_COMMANDS_MAX = 10_000
 
 export class Appender implements ProposalSource {
   readonly timeout = new CommitTimeout()
-  /** The sends with ids that were accepted in this term. Their positions are not set. */
-  sends = new RecentSends()
   readonly #host: AppenderHost
   readonly #cursors: TopicCursors
   readonly #slab: Slab
@@ -69,7 +67,8 @@ export class Appender implements ProposalSource {
   #open: MessageBatch | CommandBatch | null = null
   readonly #pending = new PendingBatches()
   readonly #writer = new MessageWriter()
-  readonly #light: LightOffsets
+  /** null until a message names a light message queue. */
+  #light: LightAppends | null = null
   readonly topicChanges: TopicChangesHost
   /** Position in its entry's body of the message written last. */
   #lastBodyOffset = 0
@@ -88,7 +87,6 @@ export class Appender implements ProposalSource {
   /** `entryBytesMax`: size limit of an entry in the log, header included. */
   constructor(host: AppenderHost, entryBytesMax: number) {
     this.#host = host
-    this.#light = new LightOffsets(host.light, queue => this.#lightOffset(queue))
     this.topicChanges = {
       queues: host.queues,
       tables: host.tables,
@@ -142,7 +140,8 @@ export class Appender implements ProposalSource {
     const cursor = this.#cursors.use(message.topic) ?? this.#newCursor(message.topic)
     if (typeof cursor === 'string') return this.#rejected(cursor)
     if (cursor.deleted) return this.#rejected('topicDeleted')
-    const offsets = this.#light.assign(message)
+    const offsets = (message.lmqNamesAt ?? -1) < 0 ? NO_OFFSETS : this.#assignLight(message)
+    if (offsets === null) return this.#rejected('illegal')
     const size = this.#writer.prepare(message, cursor.topicBytes, offsets)
     const bytes = waiter.sendId ? size + SEND_ID_BYTES_MAX : size
     const rejection =
@@ -182,13 +181,16 @@ export class Appender implements ProposalSource {
     if (commands.some(command => command.type === 'deleteTopic')) return 'illegal'
     const encoded = commands.map(encodeCommand)
     let size = 0
-    const offsets = this.#light.assignAll(messages)
+    const offsets: Uint8Array[] = []
     const cursors: TopicCursor[] = []
     for (let i = 0; i < messages.length; i++) {
       const message = messages[i]!
       const cursor = this.#cursors.use(message.topic) ?? this.#newCursor(message.topic)
       if (typeof cursor === 'string') return this.#rejected(cursor)
-      const rejection = messageRejection(message, offsets[i]!.length)
+      const pair = (message.lmqNamesAt ?? -1) < 0 ? NO_OFFSETS : this.#assignLight(message)
+      if (pair === null) return this.#rejected('illegal')
+      offsets.push(pair.length === 0 ? pair : Buffer.from(pair))
+      const rejection = messageRejection(message, pair.length)
       if (rejection !== null) return this.#rejected(rejection)
       if (cursor.deleted && this.isBeingDeleted(message.topic))
         return this.#rejected('topicDeleted')
@@ -309,7 +311,7 @@ export class Appender implements ProposalSource {
    */
   appliedEntry(index: number, term: number): MessageBatch | CommandBatch | null {
     const own = this.#pending.applied(index, term)
-    this.#host.light.expect(own instanceof MessageBatch ? own.lightQueues : [])
+    this.#light?.applying(own instanceof MessageBatch ? own.lightQueues : [])
     return own
   }
 
@@ -338,10 +340,10 @@ export class Appender implements ProposalSource {
     this.failAll('notLeader')
     this.#host.gate.emptied()
     this.#cursors.clear()
-    this.sends = new RecentSends()
+    this.#host.sendIds?.roleChanged()
     this.#proposed = null
     if (ready) this.#host.storeClock.begin()
-    this.#light.begin()
+    this.#light?.begin()
     this.#ready = ready
     this.#term = term
   }
@@ -402,7 +404,7 @@ export class Appender implements ProposalSource {
 
   #addSendId(batch: MessageBatch, id: SendId, bodyOffset: number, messages: number): void {
     batch.addSendId(id, bodyOffset, messages)
-    this.sends.add(id.producerId, id.sequence, 0, messages)
+    this.#host.sendIds?.accepted.add(id.producerId, id.sequence, 0, messages)
   }
 
   #cursorOf(topic: string): TopicCursor | null {
@@ -410,7 +412,13 @@ export class Appender implements ProposalSource {
     return typeof cursor === 'string' ? null : cursor
   }
 
-  #lightOffset(queue: LightQueue): number {
+  /** See `LightAppends.assign`. Returns null if this store lacks light message queues. */
+  #assignLight(message: MessageInput): Uint8Array | null {
+    this.#light ??= this.#host.lightAppends(this.#lightOffset.bind(this))
+    return this.#light?.assign(message) ?? null
+  }
+
+  #lightOffset(queue: LightQueueState): number {
     if (this.#proposed === null && this.#host.tables.epochs.current === null) return queue.maxOffset
     return Math.max(
       this.#host.queues.maxOffset(queue.name, 0),
@@ -441,7 +449,7 @@ export class Appender implements ProposalSource {
   }
 
   #rejected(rejection: AppendRejection): AppendRejection {
-    this.#light.rejected()
+    this.#light?.rejected()
     this.#host.counters.putRejected += 1
     return rejection
   }
@@ -463,7 +471,7 @@ export class Appender implements ProposalSource {
   }
 
   #accepted(batch: MessageBatch, bytes: number, { lingerMs }: AppendWaiter): void {
-    this.#light.accepted(batch)
+    this.#light?.accepted(batch.lightQueues)
     const before = batch.bytesHeld
     batch.bytesHeld += bytes
     if (before < ENOUGH_BYTES && batch.bytesHeld >= ENOUGH_BYTES) this.#host.wake(true)

@@ -1,9 +1,10 @@
 import type { Blocks, Clock } from '../../platform/index.ts'
 import type { StoreCounters } from '../counters.ts'
-import type { LightTable } from '../features/lite/lightTable.ts'
 import type { StoreEvents } from '../listeners.ts'
 import type { ReadableQueues } from '../read/readableQueues.ts'
+import type { LightAppends, LightQueueState } from '../state/optional.ts'
 import type { StoreClock } from '../storeClock.ts'
+import type { SendIds } from '../tables/sendIdCodec.ts'
 import type { StoreTables } from '../tables/tables.ts'
 import type { AppendRejection } from './append.ts'
 import type { WriteGate } from './writeGate.ts'
@@ -15,7 +16,12 @@ export interface AppenderHost {
   readonly pendingBytesMax: number
   readonly queues: Pick<ReadableQueues, 'maxOffset' | 'queueIds'>
   readonly tables: StoreTables
-  readonly light: LightTable
+  readonly sendIds: SendIds | null
+  /**
+   * Returns null if this store lacks light message queues. `firstOffset` returns the next offset of
+   * a queue that has no pending message.
+   */
+  lightAppends(firstOffset: (queue: LightQueueState) => number): LightAppends | null
   readonly counters: StoreCounters
   readonly storeClock: StoreClock
   readonly events: Pick<StoreEvents, 'meter'>

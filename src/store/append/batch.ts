@@ -8,18 +8,18 @@
 import type { Blocks } from '../../platform/index.ts'
 import { putInt32, type SendId } from '../../protocol/index.ts'
 import { ENTRY_HEADER_BYTES, EntryKind, type Proposal } from '../../raft/index.ts'
-import type { LightQueue } from '../features/lite/lightQueue.ts'
-import {
-  encodeSendIds,
-  SEND_ID_BYTES,
-  SEND_IDS_HEAD_BYTES,
-  type SendPosition
-} from '../features/sendIds/sendIds.ts'
+import type { LightQueueState } from '../state/optional.ts'
 import { invariant } from '../state/table.ts'
 import type { CommandResult } from '../state/types.ts'
 import type { StoreClock } from '../storeClock.ts'
 import { StoredMessageView, stampCopies, stampMessage } from '../storedMessageView.ts'
 import { FLAG_COMMANDS_TRAILER, TRAILER_LENGTH_BYTES } from '../tables/commandCodec.ts'
+import {
+  encodeSendIds,
+  SEND_ID_BYTES,
+  SEND_IDS_HEAD_BYTES,
+  type SendPosition
+} from '../tables/sendIdCodec.ts'
 import type { AppendFailure, AppendWaiter, BatchAppendWaiter } from './append.ts'
 
 /** A batch is closed when it reaches this size. */
@@ -118,7 +118,7 @@ export class MessageBatch extends PendingEntry implements Proposal {
   flags = 0
   count = 0
   /** Light message queues of its messages, in their order. */
-  readonly lightQueues: LightQueue[] = []
+  readonly lightQueues: LightQueueState[] = []
   readonly #blocks: Blocks
   readonly #slab: Buffer
   readonly #start: number

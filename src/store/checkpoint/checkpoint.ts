@@ -24,11 +24,11 @@ import {
 import type { StoreCounters } from '../counters.ts'
 import type { KeyValueChange, KeyValueStore } from '../database/keyValueStore.ts'
 import { encodeQueue, queueKey } from '../database/tablesCodec.ts'
-import type { CompactedCapture } from '../features/compaction/compactedTable.ts'
 import type { KeyIndex } from '../keys/keyIndex.ts'
 import type { Machine } from '../machine.ts'
 import { type ConsumeQueue, UNIT_BYTES } from '../queues/consumeQueue.ts'
 import type { QueueFiles } from '../queues/queueFiles.ts'
+import { type MergedChanges, Pressure } from '../state/table.ts'
 import { type Tables, unsavedRecords } from '../tables/tables.ts'
 import { encodeMeta, META_VERSION, type MetaRecord } from './metaRecord.ts'
 
@@ -52,16 +52,11 @@ const SPARSE_INTERVAL_MS = 60_000
 const FILE_PAUSE_MS = 4
 /** Time after which a checkpoint stops pausing. */
 const THROTTLED_MS_MAX = 20_000
-/** For rebuilt queues, which grow as fast as the log is read, and for busy compacted topics. */
+/** For rebuilt queues, which grow as fast as the log is read, and for `Pressure.shortPauses`. */
 const SHORT_PAUSE_MS = 100
 const LOG_INTERVAL_MS = 30_000
 /** Above this fraction of the unwritten units' limit, no pause exceeds the checkpoint interval. */
 const URGENT_FRACTION = 1 / 4
-/**
- * The same for light message queues, whose records are encoded in one event loop tick, at 2 µs
- * each.
- */
-const LIGHT_CHANGES_URGENT = 20_000
 /**
  * The same for the records of all tables: one for so many bytes of the memory, within this range.
  * Until it is written, each takes about 600 bytes, and 5 µs of one tick.
@@ -99,9 +94,9 @@ interface Capture {
   readonly checks: KeyValueChange[]
   /** Removals of checksums of removed queues; null until they are collected. */
   removedChecks: KeyValueChange[] | null
-  readonly compacted: CompactedCapture | null
-  /** Its records; null until they are collected. A failed write may have changed their source. */
-  compactedRecords: Iterable<KeyValueChange>[] | null
+  readonly merged: readonly MergedChanges[]
+  /** Their records; null until they are collected. A failed write may have changed their source. */
+  mergedRecords: Iterable<KeyValueChange>[] | null
   sync: boolean
 }
 
@@ -191,7 +186,8 @@ export class Checkpoints {
    */
   drainRecords(): boolean {
     const { tables, machine } = this.#host
-    if (unsavedRecords(tables) < 2 * this.#urgentRecords && !tables.timers.isBehind) return false
+    const isBehind = (tables.pressure() & Pressure.rejectSends) !== 0
+    if (unsavedRecords(tables) < 2 * this.#urgentRecords && !isBehind) return false
     if (machine.appliedIndex <= this.checkpointIndex) return false
     this.runNow()
     return this.#mutex.pending > 0
@@ -281,9 +277,7 @@ export class Checkpoints {
     const { tables, index } = this.#host
     return (
       this.#unflushedMessages >= this.#unflushedMax * URGENT_FRACTION ||
-      tables.compacted.isUrgent ||
-      tables.light.changes >= LIGHT_CHANGES_URGENT ||
-      tables.timers.isUrgent ||
+      (tables.pressure() & Pressure.checkpointNow) !== 0 ||
       tables.diskValues.isUrgent ||
       unsavedRecords(tables) >= this.#urgentRecords ||
       index?.isUrgent === true
@@ -323,7 +317,9 @@ export class Checkpoints {
         const tookMs = clock.monotonicMs() - startedMs
         const restMs = Math.min(tookMs * PAUSE_FACTOR, PAUSE_MAX_MS)
         const isUrgent =
-          machine.isRebuilding || tables.compacted.isUrgent || tables.diskValues.isUrgent
+          machine.isRebuilding ||
+          (tables.pressure() & Pressure.shortPauses) !== 0 ||
+          tables.diskValues.isUrgent
         this.#schedule(
           isUrgent && this.#capture === null ? SHORT_PAUSE_MS : Math.max(this.#intervalMs, restMs)
         )
@@ -366,11 +362,12 @@ export class Checkpoints {
   #take(sync: boolean, clean: boolean): Capture | null {
     const { machine, tables, index, counters, bootId } = this.#host
     if (machine.lagsTables && !machine.isRebuilding) return null
+    if (machine.hasFailed) return null
     const applied = machine.appliedIndex
     const nothing =
       applied === this.checkpointIndex &&
       machine.changedQueues.length === 0 &&
-      !tables.compacted.isClearing
+      (tables.pressure() & Pressure.unfinished) === 0
     const isAmended = this.#amended.length > 0
     if (nothing && !clean && !isAmended && !(sync && this.#syncedIndex < applied)) return null
     const changes = this.#amended
@@ -416,8 +413,8 @@ export class Checkpoints {
       putMessages: counters.putMessages,
       checks: [],
       removedChecks: null,
-      compacted: tables.compacted.capture(),
-      compactedRecords: null,
+      merged: tables.collect('capture'),
+      mergedRecords: null,
       sync: sync || removed.length > 0 || isAmended
     }
   }
@@ -435,7 +432,11 @@ export class Checkpoints {
     // This must happen only once, before recreated queues with the same names have checksums.
     capture.removedChecks ??= await this.#checksumRemovalsOf(capture.removed)
     const yieldTick = (): Promise<void> => endOfTick(clock)
-    capture.compactedRecords ??= (await capture.compacted?.records(state, yieldTick)) ?? []
+    if (capture.mergedRecords === null) {
+      const lists: Iterable<KeyValueChange>[] = []
+      for (const merged of capture.merged) lists.push(...(await merged.records(state, yieldTick)))
+      capture.mergedRecords = lists
+    }
     await this.#host.tables.diskValues.settle()
     for (let i = 0; i < capture.queues.length; i++) {
       const queue = capture.queues[i]!
@@ -476,11 +477,11 @@ export class Checkpoints {
       )
     }
     changes.push(encodeMeta(capture.meta))
-    await state.write(chain(changes, ...capture.compactedRecords), { sync: capture.sync })
+    await state.write(chain(changes, ...capture.mergedRecords), { sync: capture.sync })
     files.checks.committed()
     this.#host.tables.notify('saved')
-    capture.compacted?.flushed()
-    this.#compactTimers()
+    for (const merged of capture.merged) merged.flushed()
+    this.#compactTombstones()
     for (const queue of synced) {
       queue.syncedOffset = queue.flushedOffset
       queue.syncedCrc = queue.flushedCrc
@@ -490,14 +491,13 @@ export class Checkpoints {
     this.#shrinkCaches(capture.queues)
   }
 
-  /** Compacts the range of deleted timers in the background. */
-  #compactTimers(): void {
+  /** Compacts ranges of deleted records in the background. */
+  #compactTombstones(): void {
     const { state, tables, logger } = this.#host
-    const range = tables.timers.takeTombstones()
-    if (range === null) return
-    state.compact(range.from, range.to).catch((error: unknown) => {
-      logger.warn('LMQ2011: Could not compact the state database', { error })
-    })
+    for (const { from, to } of tables.collect('tombstones'))
+      state.compact(from, to).catch((error: unknown) => {
+        logger.warn('LMQ2011: Could not compact the state database', { error })
+      })
   }
 
   async #checksumRemovalsOf(removed: readonly ConsumeQueue[]): Promise<KeyValueChange[]> {

@@ -14,7 +14,7 @@ import type { RunRecord } from '../keys/indexRun.ts'
 import type { QueueEnd, RestoredIndexes } from '../machine.ts'
 import type { QueueTable } from '../queues/queueTable.ts'
 import type { RecordType } from '../state/table.ts'
-import { RECORD_TYPES, type Tables } from '../tables/tables.ts'
+import { MESSAGE_FEATURES, RECORD_TYPES, type Tables } from '../tables/tables.ts'
 import { META_VERSION, type MetaRecord, versionMismatch } from './metaRecord.ts'
 
 /** Directories of the files that are derived from the log. */
@@ -126,6 +126,8 @@ export async function restore(
   const isRebuilding = meta.queuesIndex !== undefined
   const ends: QueueEnd[] = []
   for (const record of queueRecords) {
+    // A table need not have a record for each message that waits in its topic.
+    for (const { name, topic } of MESSAGE_FEATURES) if (topic === record.topic) tables.use(name)
     const maxOffset = filesIntact ? record.maxOffset : record.syncedOffset
     const maxCrc = filesIntact ? record.maxCrc : record.syncedCrc
     const minOffset = Math.min(record.minOffset, maxOffset)

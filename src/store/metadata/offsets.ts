@@ -1,4 +1,5 @@
 /** Consumer offsets. Offsets of light message queues are stored with their queues. */
+import type { LightQueues } from '../state/optional.ts'
 import type { QuotaUsageView } from '../state/quotaUsage.ts'
 import { RecordMap } from '../state/recordMap.ts'
 import { command, type Dispatcher, type Table } from '../state/table.ts'
@@ -36,18 +37,12 @@ export interface Own {
 
 /** The state that a table needs in order to call the functions of this file. */
 export interface OffsetTables extends Own, Dispatcher {
-  readonly light: {
-    has(topic: string): boolean
-    groupsOf(topic: string): string[]
-    offset(group: string, topic: string): number
-    putOffset(group: string, topic: string, offset: number): boolean
-    deleteOffsets(group: string): void
-  }
+  readonly light: LightQueues
 }
 
 export interface Offsets {
   offsets: readonly ConsumerOffset[]
-  /** Ids of the entry's sends (store/features/sendIds/sendIds.ts). A view of the entry when decoded. */
+  /** Ids of the entry's sends (store/tables/sendIdCodec.ts). A view of the entry when decoded. */
   sendIds?: Buffer
 }
 

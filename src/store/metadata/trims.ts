@@ -1,6 +1,6 @@
 /** The start of the log, as decided by the group. */
 
-import type { TieredTable } from '../features/tiered/tiered.ts'
+import type { TieredRanges } from '../state/optional.ts'
 import { command, type Dispatcher, type Table } from '../state/table.ts'
 
 /** Index and position of the log's first entry. */
@@ -18,7 +18,7 @@ export interface TrimView {
 
 export interface Needs extends Dispatcher {
   trim: LogStart
-  readonly tiered: TieredTable
+  readonly tiered: TieredRanges
 }
 
 /** `makesGap` allows trimming beyond what is uploaded to tiered storage. */

@@ -12,17 +12,6 @@ import {
 } from '../../protocol/index.ts'
 import { ENTRY_HEADER_BYTES, EntryKind, ifDamaged } from '../../raft/index.ts'
 import type { KeyValueStore } from '../database/keyValueStore.ts'
-import {
-  estimateStoreTime,
-  rangeOfTime,
-  type TimePrecision
-} from '../features/tiered/tieredTimes.ts'
-import {
-  pendingTimers,
-  readTimers,
-  readTimersBefore,
-  type TimerRef
-} from '../features/timers/timers.ts'
 import type { KeyIndex } from '../keys/keyIndex.ts'
 import { decodeUnit, type QueueUnit, UNIT_BYTES, UnitSpan } from '../queues/consumeQueue.ts'
 import type { QueueTable } from '../queues/queueTable.ts'
@@ -63,6 +52,12 @@ const SKIPPED_BYTES_MAX = 1024 * 1024 * 1024
 export const QUERY_BYTES_MAX = 16 * 1024 * 1024
 /** The same for `visit`, which retains no messages. A message of 4 MiB with 16 retries fits. */
 const VISIT_BYTES_MAX = 96 * 1024 * 1024
+
+/**
+ * The precision of a store time. `local` estimates times in tiered storage. `indexed` also accepts
+ * the page index's time, up to 66 s early, instead of reading the disk.
+ */
+export type TimePrecision = 'exact' | 'local' | 'indexed'
 
 export interface KeyQuery extends KeySelection {
   /** Maximum number of messages, at least 1. */
@@ -218,12 +213,6 @@ export class Lookups {
     return this.#host.whole.readableFrom(position) > position
   }
 
-  /** Store time of the last message that is only in tiered storage, ms; 0 if there is none. */
-  get offloadedMs(): number {
-    const { tiered, trim } = this.#host.tables
-    return tiered.segments.findLast(each => each.firstPosition < trim.position)?.lastStoreMs ?? 0
-  }
-
   /** As `messageAt`, but rejects if the message is unreadable. */
   #message(position: number, timeoutMs: number, wait?: BucketWait): Promise<Buffer | null> {
     const local = () => this.#localMessage(position, timeoutMs)
@@ -361,12 +350,12 @@ export class Lookups {
   ): Promise<number> {
     const { readable, whole, tables } = this.#host
     const queue = readable.find(topic, queueId)
-    if (isUnbuilt(queue, offset)) return estimateStoreTime(tables.tiered, 0)
+    if (isUnbuilt(queue, offset)) return tables.tiered.estimateStoreTime(0)
     const unit = queue === undefined ? null : await this.unitOf(queue, offset)
     if (unit === null) return -1
     const at = unit.physicalOffset
     if (!whole.isRemote(at)) return await this.#storeTimeOf(at, precision).catch(ifDamaged(-1))
-    const estimatedMs = estimateStoreTime(tables.tiered, at)
+    const estimatedMs = tables.tiered.estimateStoreTime(at)
     if (precision !== 'exact' || whole.isFailing) return estimatedMs
     return await this.#storeTimeOf(at).catch(() => estimatedMs)
   }
@@ -413,7 +402,7 @@ export class Lookups {
   async earliestLogTime(): Promise<number> {
     const { trim, tiered } = this.#host.tables
     const { position } = trim
-    if (this.#host.tables.keptFrom(0) < position) return estimateStoreTime(tiered, 0)
+    if (this.#host.tables.keptFrom(0) < position) return tiered.estimateStoreTime(0)
     if (this.#earliest.timeMs < 0 || this.#earliest.position !== position)
       this.#earliest = { position, timeMs: await this.#earliestTime() }
     return this.#earliest.timeMs
@@ -461,31 +450,10 @@ export class Lookups {
   async #offsetsNear(queue: ReadableQueue, fromMs: number): Promise<[low: number, high: number]> {
     const { tables, whole } = this.#host
     if (!tables.tiered.isOn) return [queue.minOffset, queue.maxOffset]
-    const [from, to] = rangeOfTime(tables.tiered, tables.trim.position, fromMs)
+    const [from, to] = tables.tiered.rangeOfTime(tables.trim.position, fromMs)
     if (from < whole.indexedPosition && isUnbuilt(queue, queue.minOffset))
       throw new Error(NOT_INDEXED)
     return [await this.offsetAt(queue, from), await this.offsetAt(queue, to)]
-  }
-
-  /**
-   * Returns the first `max` timer messages that are due by `untilMs`, starting at `from`
-   * (inclusive), ordered by due time and log position.
-   */
-  timers(from: TimerRef, untilMs: number, max: number): Promise<TimerRef[]> {
-    return readTimers(this.#host.tables.timers, this.#host.state, from, untilMs, max)
-  }
-
-  /** Returns those of the timers that are neither delivered nor cancelled. */
-  pendingTimers(timers: readonly TimerRef[]): Promise<TimerRef[]> {
-    return pendingTimers(this.#host.tables.timers, this.#host.state, timers)
-  }
-
-  /**
-   * Returns the first `max` timer messages before a log position, ordered by due time. Scans all
-   * pending timers.
-   */
-  timersBefore(position: number, max: number): Promise<TimerRef[]> {
-    return readTimersBefore(this.#host.tables.timers, this.#host.state, position, max)
   }
 
   /**
@@ -584,8 +552,8 @@ export class Lookups {
       // A visitor returns false for a message that is not to count for `maxMessages`.
       if (visit(message) !== false) count += 1
     }
-    if (includeTiered && count < query.maxMessages) {
-      const [from] = rangeOfTime(tables.tiered, tables.trim.position, query.beginTimestamp)
+    if (includeTiered && tables.tiered.isOn && count < query.maxMessages) {
+      const [from] = tables.tiered.rangeOfTime(tables.trim.position, query.beginTimestamp)
       if (whole.isRemote(from) && from < whole.indexedPosition) incomplete ??= NOT_INDEXED
     }
     const result: KeyQueryResult = {

@@ -1,5 +1,5 @@
 import type { QueueGaps } from '../../protocol/index.ts'
-import type { ConsumeQueue } from '../queues/consumeQueue.ts'
+import type { ConsumeQueue, UnitSpan } from '../queues/consumeQueue.ts'
 
 /** A queue as reads see it: a consume queue, or a light message queue. */
 export type ReadableQueue = Pick<
@@ -11,4 +11,6 @@ export type ReadableQueue = Pick<
     readonly builtOffset?: number
     /** Absent if its offsets are consecutive. */
     readonly gaps?: QueueGaps
+    /** As `ReadableQueues.loadSpan`. Only a light message queue has it. */
+    loadSpan?(offset: number, into: UnitSpan): Promise<boolean>
   }

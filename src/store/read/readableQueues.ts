@@ -1,7 +1,5 @@
 import { NO_GAPS } from '../../protocol/index.ts'
 import type { KeyValueStore } from '../database/keyValueStore.ts'
-import type { LightQueue } from '../features/lite/lightQueue.ts'
-import type { LightTable } from '../features/lite/lightTable.ts'
 import { ConsumeQueue, type UnitSpan } from '../queues/consumeQueue.ts'
 import type { QueueFiles } from '../queues/queueFiles.ts'
 import type { QueueTable } from '../queues/queueTable.ts'
@@ -63,45 +61,6 @@ class BackfillingQueue implements ReadableQueue {
 
 export const NOT_INDEXED = 'this member is still indexing tiered storage'
 
-class ReadableLightQueue implements ReadableQueue {
-  readonly queue: LightQueue
-  readonly #table: LightTable
-
-  constructor(queue: LightQueue, table: LightTable) {
-    this.queue = queue
-    this.#table = table
-  }
-
-  get topic(): string {
-    return this.queue.name
-  }
-
-  get queueId(): number {
-    return 0
-  }
-
-  get minOffset(): number {
-    return this.queue.minOffset
-  }
-
-  get maxOffset(): number {
-    return this.queue.maxOffset
-  }
-
-  /** If the queue is recreated, it continues its offsets. */
-  get removed(): boolean {
-    return false
-  }
-
-  get checkedFrom(): number {
-    return 0
-  }
-
-  spanInMemory(offset: number, into: UnitSpan): boolean {
-    return this.#table.spanInMemory(this.queue, offset, into)
-  }
-}
-
 /** Finds queues of both kinds, and their units. */
 export class ReadableQueues extends QueuePositions {
   readonly #queues: QueueTable
@@ -136,8 +95,7 @@ export class ReadableQueues extends QueuePositions {
       const isWhole = !tiered.isOn || queue === undefined || queue.lacksFrom < 0
       return isWhole ? queue : new BackfillingQueue(queue)
     }
-    const queue = queueId === 0 ? light.find(topic) : undefined
-    return queue === undefined ? undefined : new ReadableLightQueue(queue, light)
+    return queueId === 0 ? light.readable(topic, this.#state) : undefined
   }
 
   /** Returns an offset that no queue has passed. Visits all queues. */
@@ -189,7 +147,7 @@ export class ReadableQueues extends QueuePositions {
         : this.loadSpan(queue.queue, offset, into)
     return queue instanceof ConsumeQueue
       ? this.#files.loadSpan(queue, offset, into)
-      : this.#tables.light.loadSpan(this.#state, (queue as ReadableLightQueue).queue, offset, into)
+      : queue.loadSpan!(offset, into)
   }
 
   /** Returns the error for a reader whose unit points to the wrong message. */

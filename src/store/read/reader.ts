@@ -6,7 +6,6 @@
 
 import type { MemoryPool } from '../../platform/index.ts'
 import { getQueueOffset, getStoreTimestamp } from '../../protocol/index.ts'
-import { CompactedReader } from '../features/compaction/compactedReader.ts'
 import type { LogRanges } from '../pages/pageReader.ts'
 import type { Arrival } from '../queues/arrival.ts'
 import {
@@ -32,7 +31,7 @@ import {
 } from './pull.ts'
 import { boundaryResult, boundaryStatus, emptyResult, noMemory } from './pullResults.ts'
 import type { ReadableQueue } from './readableQueues.ts'
-import type { StoreReaderHost } from './readerHost.ts'
+import type { Pull, StoreReaderHost } from './readerHost.ts'
 import { Selection } from './selection.ts'
 
 /** Maximum number of lists of messages that one pull reads from disk for its filter. */
@@ -45,14 +44,14 @@ export class Reader {
   readonly #limits: PullLimits
   readonly #span = new UnitSpan()
   readonly #openedMs: number
-  readonly #compacted: CompactedReader
+  readonly #compacted: { pull: Pull } | undefined
   /** Messages before it count as old. Set for each span. */
   #hotPosition = 0
 
   constructor(host: StoreReaderHost, limits: PullLimits) {
     this.#host = host
     this.#limits = limits
-    this.#compacted = new CompactedReader(host, limits, request => this.#pullQueued(request))
+    this.#compacted = host.compactedReader(request => this.#pullQueued(request))
     this.#openedMs = host.clock.monotonicMs()
   }
 
@@ -75,7 +74,7 @@ export class Reader {
 
   pull(request: PullRequest): Pulled {
     const isCompacted = this.#host.tables.compacted.has(request.topic)
-    return isCompacted ? this.#compacted.pull(request) : this.#pullQueued(request)
+    return isCompacted ? this.#compacted!.pull(request) : this.#pullQueued(request)
   }
 
   #pullQueued(request: PullRequest): Pulled {

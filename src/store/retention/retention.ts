@@ -11,23 +11,32 @@
  */
 import { Mutex, PeriodicTask, partitionPointIn, type Timer } from '../../platform/index.ts'
 import { ifDamaged, NotLeaderError, type RaftStatus, type SegmentInfo } from '../../raft/index.ts'
-import type { CompactedLookups } from '../features/compaction/compactedLookups.ts'
-import {
-  TieredRetention,
-  type TieredRetentionHost,
-  type TieredSettings
-} from '../features/tiered/tieredRetention.ts'
+import { type FeatureLookups, featuresOf } from '../features.ts'
 import type { QueueTable } from '../queues/queueTable.ts'
+import type { WholeLog } from '../read/wholeLog.ts'
 import type { Table } from '../state/table.ts'
 import type { Command } from '../tables/commands.ts'
-import { TABLES } from '../tables/tableList.ts'
+import { tablesOf } from '../tables/tableList.ts'
 import type { Tables } from '../tables/tables.ts'
+import type { TrimVerifier } from '../tieredService.ts'
 import { BACKLOG_FRACTION, backlogsText, forecastText, NO_BACKLOGS } from './backlogReport.ts'
-import { hasProtectedGroups, keepsUnfinished, protectionOf } from './diskPolicy.ts'
+import {
+  hasProtectedGroups,
+  keepsUnfinished,
+  type PolicySettings,
+  protectionOf
+} from './diskPolicy.ts'
 import { DiskUsage, type DiskUsageHost, type DiskUsageSettings } from './diskUsage.ts'
 import { firstHeld } from './holds.ts'
+import type { Losses } from './losses.ts'
 import type { Trimmer } from './trimmer.ts'
-import { lossesOfTrim, type Owed, owedBacklogs, pinnedByPolicy } from './unconsumed.ts'
+import {
+  type CountingHost,
+  lossesOfTrim,
+  type Owed,
+  owedBacklogs,
+  pinnedByPolicy
+} from './unconsumed.ts'
 
 const SPACE_INTERVAL_MS = 1_000
 /** Maximum number of segments deleted in one pass, as in RocketMQ, unless the disk needs more. */
@@ -47,20 +56,38 @@ const EXPIRE_INTERVAL_MS = 60_000
  */
 const PINNED_BYTES = 16 * 1024 * 1024
 
-export interface RetentionSettings extends DiskUsageSettings, TieredSettings {
+export interface RetentionSettings extends DiskUsageSettings, PolicySettings {
+  /** See `StoreOptions`. */
+  tieredReservedMs: number
+  tieredEnds: boolean
   fileReservedMs: number
   deleteWhenHours: readonly number[]
   diskMaxUsedPercent: number
   cleanIntervalMs: number
 }
 
-export interface RetentionHost extends DiskUsageHost, TieredRetentionHost {
+export interface RetentionHost extends DiskUsageHost, CountingHost {
   readonly tables: Tables
   readonly queues: QueueTable
-  readonly lookups: CompactedLookups
+  readonly lookups: FeatureLookups
+  readonly losses: Losses
+  readonly whole: WholeLog
   readonly trimmer: Trimmer
   /** Whether tiered storage is configured on this member. */
   readonly hasBucket: boolean
+  readonly verifier: TrimVerifier | null
+  /** See `Store.onPinned`. */
+  pinned(position: number): void
+}
+
+/** Decides on trims instead of `Retention` while the group uses tiered storage. */
+interface TieredTrims {
+  /** Why no disk space could be freed, and for whom expired segments stay; otherwise null. */
+  readonly blocker: string | null
+  readonly keptFor: string | null
+  /** Both resolve to whether they have deleted anything, from the disks or from the bucket. */
+  trim(starts: readonly SegmentInfo[], isUrgent: boolean): Promise<boolean>
+  expire(byWallClock: boolean): Promise<boolean>
 }
 
 /** What a table may use to find the messages that it pins, and to expire others. */
@@ -77,8 +104,6 @@ interface TableLog extends Pick<RetentionHost, 'lookups'> {
   /** Executes a command that hides a topic's messages before `position`, and records the losses. */
   hide(topic: string, position: number, command: Command): Promise<unknown>
 }
-
-const ALL_TABLES: readonly Table<Tables, TableLog>[] = TABLES
 
 export class Retention {
   readonly #host: RetentionHost
@@ -98,14 +123,18 @@ export class Retention {
   /** Whether the leader's last trim had to wait for a relocation. */
   isPinned = false
   readonly diskUsage: DiskUsage
-  readonly tiered: TieredRetention
+  /** null in a store without tiered storage, which never opens a log that uses it. */
+  readonly tiered: TieredTrims | null
+  readonly #tables: readonly Table<Tables, TableLog>[]
 
   constructor(host: RetentionHost, settings: RetentionSettings) {
     this.#host = host
     this.#settings = settings
     this.#passes = new PeriodicTask(host.clock, () => this.#tryPass())
     this.diskUsage = new DiskUsage(host, settings)
-    this.tiered = new TieredRetention(host, settings)
+    const features = featuresOf(host.tables)
+    this.tiered = features && new features.TieredRetention(host, settings)
+    this.#tables = tablesOf(host.tables.isCoreOnly)
     const nowMs = host.clock.monotonicMs()
     this.#cleanDueMs = nowMs + settings.cleanIntervalMs
     this.#clockOffset.sinceMs = nowMs
@@ -241,7 +270,7 @@ export class Retention {
       try {
         const isTrimmed = await this.#deleteSegments(manual)
         const isTiered = tables.tiered.isOn && node().ready
-        const isExpired = isTiered && (await this.tiered.expire(manual || this.#areClocksStable))
+        const isExpired = isTiered && (await this.tiered!.expire(manual || this.#areClocksStable))
         if (node().ready) await this.#expire(manual)
         return isTrimmed || isExpired
       } catch (error) {
@@ -256,7 +285,7 @@ export class Retention {
     if (this.#settings.suspendsTimeToLive) return
     if (!manual && clock.monotonicMs() < this.#expireDueMs) return
     this.#expireDueMs = clock.monotonicMs() + EXPIRE_INTERVAL_MS
-    for (const table of ALL_TABLES) await table.expire?.(tables, this.#tableLog([], manual))
+    for (const table of this.#tables) await table.expire?.(tables, this.#tableLog([], manual))
   }
 
   async #deleteSegments(manual: boolean): Promise<boolean> {
@@ -270,7 +299,7 @@ export class Retention {
     const { requiredStart } = this.diskUsage
     const { count, expired } = await this.#countToDrop(segments, manual, requiredStart)
     if (tables.tiered.isOn)
-      return await this.tiered.trim(segments.slice(1, count + 1), requiredStart > from)
+      return await this.tiered!.trim(segments.slice(1, count + 1), requiredStart > from)
     const first = segments[count]
     if (count === 0 || first === undefined) return false
     const { firstIndex: index, firstPosition: position } = first
@@ -326,7 +355,7 @@ export class Retention {
     const log = { segments, endPosition, nowMs: node().timeMs(), capacityBytes }
     const isMeasured = capacityBytes > 0
     this.backlogs = {
-      holding: isTiered ? this.tiered.keptFor : backlogsText(held),
+      holding: isTiered ? this.tiered!.keptFor : backlogsText(held),
       atRisk: isMeasured ? forecastText(atRisk, log) : null,
       blocking: forecastText(guarded, { ...log, capacityBytes: capacityBytes + marginBytes }),
       blocker: guarded.find(({ position }) => position < forced) ?? null
@@ -417,7 +446,7 @@ export class Retention {
   async #firstPinned(segments: readonly SegmentInfo[]): Promise<number> {
     const log = this.#tableLog(segments)
     let position = await pinnedByPolicy(this.#host, this.#settings)
-    for (const table of ALL_TABLES)
+    for (const table of this.#tables)
       position = Math.min(position, (await table.pinned?.(this.#host.tables, log)) ?? position)
     return position
   }

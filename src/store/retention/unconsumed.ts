@@ -258,7 +258,7 @@ export function lossesOfTopic(host: Queues, topic: string): Loss[] {
     )
     if (left !== null) losses.push({ cause: 'command', topic, ...left })
   }
-  for (const pop of host.tables.pops.all()) {
+  for (const pop of host.tables.collect('unacknowledged').flat()) {
     const messages = pop.topic === topic ? pop.remainingOffsets().length : 0
     if (messages > 0) losses.push({ cause: 'command', topic, groups: [pop.group], messages })
   }

@@ -179,7 +179,7 @@ export class WriteOffs {
         }
         if (end <= first) continue
         messages.set(topic, (messages.get(topic) ?? 0) + readable.count(topic, queueId, first, end))
-        for (const pop of tables.pops.all()) {
+        for (const pop of tables.collect('unacknowledged').flat()) {
           if (pop.topic !== topic || pop.queueId !== queueId) continue
           const { length } = pop
             .remainingOffsets()

@@ -5,7 +5,7 @@
  * A table is a constant without state. `create` adds its state to the object that all tables share,
  * and every function receives that object. Its type `T` lists the members that the table uses.
  */
-import type { KeyValueChange } from '../database/keyValueStore.ts'
+import type { KeyValueChange, KeyValueStore } from '../database/keyValueStore.ts'
 import type { StoredMessageView } from '../storedMessageView.ts'
 import type { CommandResult, GroupQueue, QueueRef, TopicSettings } from './types.ts'
 import type { HidingRule } from './visibility.ts'
@@ -91,6 +91,52 @@ export interface Backlog {
   readonly firstPosition: number
 }
 
+/** Messages that were delivered to a group, which has not acknowledged them. */
+export interface Unacknowledged extends GroupQueue {
+  remainingOffsets(): number[]
+}
+
+/** What a table's unwritten changes require. The values are bits. */
+export const Pressure = {
+  none: 0,
+  /** The next checkpoint does not wait for the end of its pause. */
+  checkpointNow: 1,
+  /** Checkpoints follow each other with a short pause. */
+  shortPauses: 2,
+  /** Sends are rejected as busy. */
+  rejectSends: 4,
+  /** Applying entries waits. */
+  pauseApply: 8,
+  /** A checkpoint has something to write, even if no entry was applied. */
+  unfinished: 16
+} as const
+
+/** Changes that become records only when they are merged with the state database. */
+export interface MergedChanges {
+  /** Resolves to lists of records to write. Call it once: it reads what the write then changes. */
+  records(state: KeyValueStore, yieldTick: () => Promise<void>): Promise<Iterable<KeyValueChange>[]>
+  /** Called when they are in the state database. */
+  flushed(): void
+}
+
+/**
+ * Declares that a table belongs to an optional feature, and what puts that in use, besides the
+ * table's commands and records. Until then its frequent hooks are not called (tables.ts). A store
+ * that was opened without the feature stops instead.
+ */
+export interface TableFeature {
+  /** For errors. Tables with the same name are put in use together. */
+  readonly name: string
+  /** The messages of this system topic. */
+  readonly topic?: string
+  /** The messages in which this field is positive, because they have a property. */
+  readonly field?: Extract<keyof StoredMessageView, `${string}End`>
+  /** The values of this namespace. */
+  readonly namespace?: string
+  /** The topics for which this returns true. */
+  isNeededBy?(settings: TopicSettings): boolean
+}
+
 /**
  * Notifications and queries that tables receive. Except for the last group, these run within
  * `apply`.
@@ -133,10 +179,16 @@ export interface TableHooks {
   hides(topic: string, group: string, isPending: boolean): HidingRule | undefined
   /** Returns the number of records that `save` would add. Called for each apply. */
   unsaved(): number
+  /** Returns the sum of the `Pressure`s that apply. Called for each send. */
+  pressure(): number
   /** Adds the records that changed since the last call. */
   save(into: KeyValueChange[]): void
+  /** Like `save`, for changes whose records depend on the stored ones. */
+  capture(): MergedChanges | undefined
   /** Called when those records are in the state database. */
   saved(): void
+  /** Returns a range of keys with so many deleted records that the database should compact it. */
+  tombstones(): { from: Buffer; to: Buffer } | undefined
   /** Called when all records are loaded. */
   loaded(): void
   /** Returns the position of the newest copy of the message that clients refer to by `position`. */
@@ -149,6 +201,8 @@ export interface TableHooks {
    * Returns the messages before their cursors that groups lose if these log positions are deleted.
    */
   backlogsIn(from: number, to: number): Backlog[]
+  /** Returns the messages before the consumer offsets that may be delivered again. */
+  unacknowledged(): Unacknowledged[]
 }
 
 type Hook<Name extends keyof TableHooks> = TableHooks[Name]
@@ -173,6 +227,8 @@ type Hooks<T> = {
 
 /** `Log` is the part of `TableLog` (retention.ts) that `pinned` and `expire` need. */
 export interface Table<T, Log = unknown> extends Hooks<T> {
+  /** Absent for the tables of the core. */
+  readonly feature?: TableFeature
   /**
    * Returns its members of `Tables`. Only members of earlier tables exist yet. `secret` differs
    * between members, and seeds hash tables whose keys clients choose.
@@ -185,8 +241,9 @@ export interface Table<T, Log = unknown> extends Hooks<T> {
   /** Its records, by the first letter of their keys. */
   readonly records?: Readonly<Record<string, RecordType<T>>>
   /**
-   * Called for each message that is added to a queue, with its properties scanned. Every send pays
-   * for this, so begin with a cheap test. `timeMs`: log time.
+   * Called when a message that `feature.topic` or `feature.field` selects is added to a queue, with
+   * its properties scanned. Without those, every message pays for it while the feature is in use.
+   * `timeMs`: log time.
    */
   messageApplied?(tables: T, message: StoredMessageView, topic: string, timeMs: number): void
   /** Its members of `Applied`. Each returns what was added since its last call. */

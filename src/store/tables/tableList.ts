@@ -12,9 +12,11 @@ import { transactionTable } from '../features/transactions/table.ts'
 import { lockTable } from '../locks/table.ts'
 import { brokerConfigTable } from '../metadata/brokerConfig.ts'
 import { groupTable } from '../metadata/groups.ts'
+import { levelTable } from '../metadata/levels.ts'
 import { offsetTable } from '../metadata/offsets.ts'
 import { topicTable } from '../metadata/topics.ts'
 import { trimTable } from '../metadata/trims.ts'
+import { CompactedTopics, LightQueues, TieredRanges } from '../state/optional.ts'
 import { cancelledTable, completedTable } from '../values/marks.ts'
 import { valueTable } from '../values/table.ts'
 
@@ -40,8 +42,23 @@ export const TABLES = [
   keyedTable,
   timerTable,
   compactionTable,
-  delayTable
+  delayTable,
+  levelTable
 ] as const
+
+/** Creates what the core asks of features, in a store that is opened without them. */
+export const STAND_INS = {
+  create: () => ({
+    light: new LightQueues(),
+    compacted: new CompactedTopics(),
+    tiered: new TieredRanges()
+  })
+}
+
+/** Returns the tables of a store, in their order. */
+export function tablesOf(isCoreOnly: boolean) {
+  return TABLES.filter(table => !(isCoreOnly && 'feature' in table))
+}
 
 type Result<Part> = Part extends (...args: never[]) => infer Value ? Value : Part
 

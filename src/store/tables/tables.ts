@@ -4,14 +4,23 @@
  */
 
 import { type Dispatcher, invariant, type Table, type TableHooks } from '../state/table.ts'
-import type { CommandResult } from '../state/types.ts'
-import { Visibility, type VisibilityView } from '../state/visibility.ts'
+import type { CommandResult, TopicSettings } from '../state/types.ts'
+import { type HidingRule, Visibility, type VisibilityView } from '../state/visibility.ts'
 import type { StoredAt } from '../storeClock.ts'
 import type { Command } from './commands.ts'
-import { type Merged, TABLES } from './tableList.ts'
+import { type Merged, STAND_INS, TABLES, tablesOf } from './tableList.ts'
 
 const UNCHANGED: CommandResult = Object.freeze({ changed: false, granted: Object.freeze([]) })
 const CHANGED: CommandResult = Object.freeze({ changed: true, granted: Object.freeze([]) })
+
+/** The store was opened without a feature that it needs. It must stop, or it would lose messages. */
+export class MissingFeatureError extends Error {
+  override readonly name = 'MissingFeatureError'
+
+  constructor(feature: string) {
+    super(`this store uses ${feature}, which this broker lacks: start a broker with all features`)
+  }
+}
 
 interface Progress {
   /** Log time of the last applied entry, ms. */
@@ -27,6 +36,16 @@ interface Core extends Dispatcher, Progress, VisibilityView {
   apply(command: Command, timeMs: number, position?: number, end?: number): CommandResult
   /** Loads a record of the state database. Ignores one that belongs to no table. */
   load(key: Buffer, value: Buffer): void
+  /** Whether the tables of optional features are missing. Their members are undefined then. */
+  readonly isCoreOnly: boolean
+  /** The features that are in use, by their names. None ever leaves the set. */
+  readonly used: ReadonlySet<string>
+  /** Puts a feature in use. Throws MissingFeatureError if this store lacks it. */
+  use(feature: string): void
+  /** The `Table.changes` of the core, and of the features in use. */
+  changeLists: typeof CHANGE_LISTS
+  /** Returns the `Pressure`s of all tables. */
+  pressure(): number
 }
 
 /** Read-only view of the tables. Do not keep its maps beyond one event loop tick. */
@@ -45,70 +64,119 @@ export type TableChanges = {
 /** The assignment checks that every table finds the members that it uses. */
 const ALL: readonly Table<Tables, never>[] = TABLES
 
-export const RECORD_TYPES = new Map(ALL.flatMap(({ records = {} }) => Object.entries(records)))
-export const MESSAGE_HOOKS = ALL.flatMap(({ messageApplied }) => messageApplied ?? [])
-const UNSAVED_HOOKS = ALL.flatMap(({ unsaved }) => unsaved ?? [])
-const HIDING_HOOKS = ALL.flatMap(({ hides }) => hides ?? [])
-export const CHANGE_LISTS = ALL.flatMap(({ changes = {} }) =>
-  Object.entries(changes).map(([name, take]) => ({ name, take }))
+export const RECORD_TYPES = new Map(
+  ALL.flatMap(({ records = {}, feature }) =>
+    Object.entries(records).map(([kind, type]) => [kind, { ...type, feature }] as const)
+  )
 )
+/** The features that messages concern, in the order of their tables. */
+export const MESSAGE_FEATURES = ALL.flatMap(({ feature, messageApplied: hook }) =>
+  feature !== undefined && (hook ?? feature.topic) !== undefined
+    ? { name: feature.name, topic: feature.topic, field: feature.field, hook }
+    : []
+)
+export const CHANGE_LISTS = changeListsOf(ALL)
 const COMMANDS = new Map(
-  ALL.flatMap(({ commands = {}, invariants = {} }) =>
+  ALL.flatMap(({ commands = {}, invariants = {}, feature }) =>
     Object.entries(commands).map(
-      ([name, type]) => [name, { type, invariants: Object.entries(invariants) }] as const
+      ([name, type]) => [name, { type, feature, invariants: Object.entries(invariants) }] as const
     )
   )
 )
+/** The hooks that plain messages cause. A feature that was never used has nothing to do in them. */
+const FREQUENT_HOOKS: ReadonlySet<keyof TableHooks> = new Set([
+  ...(['hides', 'copyOf', 'progressReplaced', 'offsetReset', 'pressure'] as const),
+  ...(['unsaved', 'save', 'capture', 'saved', 'tombstones'] as const)
+])
 
 type AnyHook = (tables: Tables, ...args: unknown[]) => unknown
-const HOOKS = new Map<keyof TableHooks, AnyHook[]>()
 
-function hooksOf(name: keyof TableHooks): readonly AnyHook[] {
-  let hooks = HOOKS.get(name)
-  if (hooks === undefined) {
-    hooks = ALL.flatMap(table => (table[name] as AnyHook | undefined) ?? [])
-    HOOKS.set(name, hooks)
-  }
-  return hooks
+function changeListsOf(list: typeof ALL) {
+  return list.flatMap(({ changes = {} }) =>
+    Object.entries(changes).map(([name, take]) => ({ name, take }))
+  )
 }
 
 /** Returns the number of records that the next checkpoint encodes, in one event loop tick. */
 export function unsavedRecords(tables: Tables): number {
   let records = 0
-  for (let i = 0; i < UNSAVED_HOOKS.length; i++) records += UNSAVED_HOOKS[i]!(tables)
+  for (const unsaved of tables.collect('unsaved')) records += unsaved
   return records
 }
 
+/** Puts the features in use that a topic needs. */
+function useFeaturesOf(tables: Tables, settings: TopicSettings): void {
+  for (const { feature } of ALL) if (feature?.isNeededBy?.(settings)) tables.use(feature.name)
+}
+
+/** Precedes the other tables, so that a feature is in use before it gets its first topic. */
+const FEATURE_USE: Table<Tables, never> = {
+  topicPut: useFeaturesOf,
+  loaded(tables) {
+    for (const settings of tables.topics.values()) useFeaturesOf(tables, settings)
+  }
+}
+
 /** Returns empty tables. `secret`: see `Table.create`. */
-export function createTables(secret = ''): Tables {
+export function createTables(secret = '', isCoreOnly = false): Tables {
+  const present: typeof ALL = [isCoreOnly ? STAND_INS : {}, FEATURE_USE, ...tablesOf(isCoreOnly)]
+  const used = new Set<string>()
+  const inUse = () => present.filter(({ feature }) => !feature || used.has(feature.name))
+  const hooks = new Map<keyof TableHooks, AnyHook[]>()
+  const findHooks = (name: keyof TableHooks): readonly AnyHook[] => {
+    const list = FREQUENT_HOOKS.has(name) ? inUse() : present
+    const found = list.flatMap(table => (table[name] as AnyHook | undefined) ?? [])
+    hooks.set(name, found)
+    return found
+  }
   const core: Core = {
     timeMs: 0,
     stored: { storeMs: 0, logMs: 0 },
+    isCoreOnly,
+    used,
+    changeLists: changeListsOf(inUse()),
+    use(feature) {
+      if (used.has(feature)) return
+      if (isCoreOnly) throw new MissingFeatureError(feature)
+      used.add(feature)
+      hooks.clear()
+      core.changeLists = changeListsOf(inUse())
+    },
     apply(command, timeMs, position = 0, end = position) {
-      const { type, invariants } = COMMANDS.get(command.type)!
+      const { type, feature, invariants } = COMMANDS.get(command.type)!
+      if (feature !== undefined && !used.has(feature.name)) core.use(feature.name)
       const result = type.apply(tables, command, { timeMs, position, end })
       for (const [description, holds] of invariants) invariant(holds(tables), description)
       if (typeof result !== 'boolean') return result
       return result ? CHANGED : UNCHANGED
     },
     load(key, value) {
-      RECORD_TYPES.get(String.fromCharCode(key[0]!))?.load?.(tables, key, value)
+      const type = RECORD_TYPES.get(String.fromCharCode(key[0]!))
+      if (type?.feature !== undefined) core.use(type.feature.name)
+      type?.load?.(tables, key, value)
+    },
+    pressure() {
+      let all = 0
+      for (const hook of hooks.get('pressure') ?? findHooks('pressure'))
+        all |= hook(tables) as number
+      return all
     },
     visibility(topic, group = '', isPending = false) {
       let visibility = Visibility.OPEN
-      for (const hides of HIDING_HOOKS) {
-        const rule = hides(tables, topic, group, isPending)
+      for (const hides of hooks.get('hides') ?? findHooks('hides')) {
+        const rule = hides(tables, topic, group, isPending) as HidingRule | undefined
         if (rule !== undefined) visibility = new Visibility([...visibility.rules, rule])
       }
       return visibility
     },
     notify(name, ...args) {
       let any = false
-      for (const hook of hooksOf(name)) any = hook(tables, ...args) === true || any
+      for (const hook of hooks.get(name) ?? findHooks(name))
+        any = hook(tables, ...args) === true || any
       return any
     },
     collect(name, ...args) {
-      const results = hooksOf(name).map(hook => hook(tables, ...args))
+      const results = (hooks.get(name) ?? findHooks(name)).map(hook => hook(tables, ...args))
       return results.filter(result => result !== undefined) as never[]
     }
   }
@@ -117,9 +185,12 @@ export function createTables(secret = ''): Tables {
   const add = (members: object): void => {
     Object.defineProperties(tables, Object.getOwnPropertyDescriptors(members))
   }
-  for (const table of ALL) {
+  for (const table of present) {
     add(table.create?.(tables, secret) ?? {})
     add(table.view?.(tables) ?? {})
   }
+  for (const { feature } of ALL)
+    if (feature?.namespace !== undefined)
+      tables.valueTable.watch(feature.namespace, () => core.use(feature.name))
   return tables
 }

@@ -19,7 +19,7 @@ export class ValueTable {
   bytes = 0
   readonly #namespaces = new Map<string, Map<string, string>>()
   readonly #families = new Map<string, QuotaUsage>()
-  readonly #watchers = new Map<string, Watcher>()
+  readonly #watchers = new Map<string, Watcher[]>()
   readonly #counts = new Map<string, { readonly ownerOf: OwnerOf; readonly usage: QuotaUsage }>()
   /** `namespace\0key` */
   readonly #dirty = new Set<string>()
@@ -48,9 +48,9 @@ export class ValueTable {
     return usage
   }
 
-  /** Lets one table keep an index of a namespace. */
+  /** Lets a table keep an index of a namespace. */
   watch(namespace: string, watcher: Watcher): void {
-    this.#watchers.set(namespace, watcher)
+    this.#watchers.set(namespace, [...(this.#watchers.get(namespace) ?? []), watcher])
   }
 
   /** Sets a value; null removes it. Returns false if nothing changed. */
@@ -87,7 +87,7 @@ export class ValueTable {
     const values = this.#namespaces.get(namespace) ?? new Map<string, string>()
     const before = values.get(key)
     if (value === (before ?? null)) return false
-    this.#watchers.get(namespace)?.(key, value, before)
+    for (const watcher of this.#watchers.get(namespace) ?? []) watcher(key, value, before)
     if (before !== undefined) this.bytes -= VALUE_BYTES + 2 * (key.length + before.length)
     if (value !== null) this.bytes += VALUE_BYTES + 2 * (key.length + value.length)
     const counts = this.#counts.get(namespace)

@@ -118,7 +118,7 @@ function guess(id: string, bug: string, fault: string, condition: string): Mutan
   return { id, bug, by: 'cluster', edits, with: [fault], seedsFrom: RESEND_SEEDS_FROM }
 }
 
-const FIND_SEND = "this.#machine.sends.find(id) ?? (this.appender.sends.find(id) && 'pending')"
+const FIND_SEND = "this.#applied.find(id) ?? (this.accepted.find(id) && 'pending')"
 
 const NO_TERM_BEFORE: Edit = {
   file: `${CORE}/follower.js`,
@@ -1014,7 +1014,7 @@ export const MUTANTS: readonly Mutant[] = [
     'a leader that no name server lists stays',
     'cluster',
     `${CORE}/transfer.js`,
-    'if (listed.length > 0)',
+    'if (fit.length > 0)',
     'if (false)',
     { with: ['noNameServer'] }
   ),
@@ -1221,18 +1221,18 @@ export const MUTANTS: readonly Mutant[] = [
     'G4',
     'a new leader does not know the send ids of its predecessor',
     'cluster',
-    'store/openedStore.js',
+    'store/features/sendIds/sendIds.js',
     FIND_SEND,
-    "this.appender.sends.find(id) && (this.#machine.sends.find(id) ?? 'pending')",
+    "this.accepted.find(id) && (this.#applied.find(id) ?? 'pending')",
     { with: ['killLeader'] }
   ),
   one(
     'G5',
     'a retry is stored although its first attempt is pending',
     'cluster',
-    'store/openedStore.js',
+    'store/features/sendIds/sendIds.js',
     FIND_SEND,
-    'this.#machine.sends.find(id)',
+    'this.#applied.find(id)',
     { with: ['cut', 'slowDisk'] }
   ),
   scaling(

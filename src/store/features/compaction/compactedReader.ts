@@ -20,9 +20,10 @@ import {
 } from '../../read/pull.ts'
 import { emptyResult } from '../../read/pullResults.ts'
 import type { ReadableQueue } from '../../read/readableQueues.ts'
-import type { StoreReaderHost } from '../../read/readerHost.ts'
+import type { Pull, StoreReaderHost } from '../../read/readerHost.ts'
 import { originalOf } from '../../state/relocated.ts'
 import { firstMismatch } from '../../storedMessageView.ts'
+import type { LastMessages } from './lastMessages.ts'
 import type { LastMessage } from './records.ts'
 
 /** Maximum number of copies that one pull reads for its filter. */
@@ -32,16 +33,21 @@ const SKIPPING: readonly PullStatus[] = [
   PullStatus.MESSAGE_WAS_REMOVING
 ]
 
-type Pull = (request: PullRequest) => PullResult | Promise<PullResult>
-
 export class CompactedReader {
   readonly #host: StoreReaderHost
+  readonly #lastMessages: LastMessages
   readonly #limits: PullLimits
   readonly #pullQueued: Pull
 
   /** `pullQueued` reads the second part. */
-  constructor(host: StoreReaderHost, limits: PullLimits, pullQueued: Pull) {
+  constructor(
+    host: StoreReaderHost,
+    { lastMessages }: { lastMessages: LastMessages },
+    limits: PullLimits,
+    pullQueued: Pull
+  ) {
     this.#host = host
+    this.#lastMessages = lastMessages
     this.#limits = limits
     this.#pullQueued = pullQueued
   }
@@ -72,12 +78,12 @@ export class CompactedReader {
     start: number
   ): Promise<PullResult> {
     const { offset, tagHashes, filter = null, maxSpan = Number.POSITIVE_INFINITY } = request
-    const { counters, lastMessages } = this.#host
+    const { counters } = this.#host
     const limits = this.#limits
     const count = Math.min(request.maxMessages, request.isBulk ? Infinity : limits.memoryCount)
     const scanned = tagHashes !== null ? limits.filterUnits : filter !== null ? FILTER_READS_MAX : 0
     const max = Math.max(count, scanned)
-    const latestMessages = await lastMessages.relocated(queue, offset, start, max)
+    const latestMessages = await this.#lastMessages.relocated(queue, offset, start, max)
     if (queue.removed) return await this.pull(request)
     const first = latestMessages[0]?.offset ?? start
     const countUntil = (end: number): number => queue.gaps?.count(offset, end) ?? end - offset
@@ -177,7 +183,7 @@ export class CompactedReader {
       )
     } catch (error) {
       if (!isFirst) return []
-      const [now] = await this.#host.lastMessages.relocated(queue, offset, offset + 1, 1)
+      const [now] = await this.#lastMessages.relocated(queue, offset, offset + 1, 1)
       if (now?.position !== position) return []
       throw error
     }

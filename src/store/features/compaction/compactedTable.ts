@@ -7,7 +7,9 @@ import { ByteRange, findProperty, getBodyRange, TOMBSTONE } from '../../../proto
 import type { KeyValueChange, KeyValueStore } from '../../database/keyValueStore.ts'
 import { PackedChanges } from '../../database/packedChanges.ts'
 import type { TopicsView } from '../../metadata/topics.ts'
+import { CompactedTopics } from '../../state/optional.ts'
 import { QuotaUsage, type QuotaUsageView } from '../../state/quotaUsage.ts'
+import type { MergedChanges } from '../../state/table.ts'
 import { StoredMessageView } from '../../storedMessageView.ts'
 import { tagsHash } from '../../tagsCode.ts'
 import { KnownNames, NameFilter } from './knownNames.ts'
@@ -82,17 +84,9 @@ class Changes {
   }
 }
 
-/** The part of a checkpoint that concerns compacted topics. */
-export interface CompactedCapture {
-  /** Resolves to lists of records to write. Call it once: it reads what the write then changes. */
-  records(state: KeyValueStore, yieldTick: () => Promise<void>): Promise<Iterable<KeyValueChange>[]>
-  /** Called when they are in the state database. */
-  flushed(): void
-}
-
-export class CompactedTable implements CompactedView {
+export class CompactedTable extends CompactedTopics implements CompactedView {
   readonly usage = new QuotaUsage()
-  readonly #topics = new Map<string, Topic>()
+  readonly #topics: Map<string, Topic>
   /** Deleted topics that still have records. */
   readonly #deleted = new Set<Topic>()
   readonly names = new NameFilter()
@@ -101,12 +95,10 @@ export class CompactedTable implements CompactedView {
   /** Changes that are being written to the state database. */
   #capturing = new Changes()
 
-  get isUsed(): boolean {
-    return this.#topics.size > 0
-  }
-
-  has(topic: string): boolean {
-    return this.#topics.size > 0 && this.#topics.has(topic)
+  constructor() {
+    const topics = new Map<string, Topic>()
+    super(topics)
+    this.#topics = topics
   }
 
   topics(): string[] {
@@ -122,7 +114,7 @@ export class CompactedTable implements CompactedView {
     return this.#topics.get(topic)?.id
   }
 
-  get unwritten(): number {
+  override get unwritten(): number {
     return this.#recent.count + this.#capturing.count
   }
 
@@ -244,7 +236,7 @@ export class CompactedTable implements CompactedView {
   }
 
   /** Takes the changes since the last call; null if there is nothing to write. */
-  capture(): CompactedCapture | null {
+  capture(): MergedChanges | null {
     if (this.#recent.byTopic.size === 0 && !this.isClearing) return null
     const changes = this.#recent
     this.#capturing = changes

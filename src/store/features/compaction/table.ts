@@ -2,7 +2,7 @@ import { isCompacted, SystemTopic } from '../../../protocol/index.ts'
 import type { TopicsView } from '../../metadata/topics.ts'
 import type { QuotaUsageView } from '../../state/quotaUsage.ts'
 import { isLastCopy } from '../../state/relocated.ts'
-import { command, type Table } from '../../state/table.ts'
+import { command, Pressure, type Table } from '../../state/table.ts'
 import type { ValueTables } from '../../values/table.ts'
 import { CompactedTable, type CompactedView, type LastRef } from './compactedTable.ts'
 import { COMPACTED_KEY_RECORD, COMPACTED_TOPIC_RECORD, idOf, LAST_BYTES } from './records.ts'
@@ -26,11 +26,8 @@ export interface Log {
   }
 }
 
-/**
- * This table has no `save`: checkpoint.ts merges its changes with the records, which requires
- * reads.
- */
 export const compactionTable = {
+  feature: { name: 'compacted topics', isNeededBy: ({ attributes }) => isCompacted(attributes) },
   create({ valueTable }): Own {
     const compacted = new CompactedTable()
     return { compacted, waitingValues: new WaitingValues(compacted, valueTable) }
@@ -65,6 +62,11 @@ export const compactionTable = {
         skipped.has(idOf(key)) || value.length < LAST_BYTES ? null : value
     }
   },
+  pressure: ({ compacted }) =>
+    (compacted.isUrgent ? Pressure.checkpointNow + Pressure.shortPauses : 0) +
+    (compacted.isFarBehind ? Pressure.pauseApply : 0) +
+    (compacted.isClearing ? Pressure.unfinished : 0),
+  capture: ({ compacted }) => compacted.capture() ?? undefined,
   // A request that raced with the topic's creation must not turn off its compaction.
   rejectsTopic: ({ compacted }, { topicName, attributes }) =>
     compacted.has(topicName) && !isCompacted(attributes),

@@ -59,6 +59,7 @@ function apply(
 }
 
 export const delayTable = {
+  feature: { name: 'delay levels', topic: SCHEDULE_TOPIC },
   create: (): Own => ({ delays: new Map(), dirtyDelays: new Set() }),
   view: ({ delays }): DelaysView => ({ delayProgress: level => delays.get(level) ?? 0 }),
   commands: {

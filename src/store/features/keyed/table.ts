@@ -83,6 +83,7 @@ function backlogOf({ topic, group, keys }: KeyedProgress, from: number, to: numb
 }
 
 export const keyedTable = {
+  feature: { name: 'order by key', isNeededBy: ({ attributes }) => isOrderedByKey(attributes) },
   create: (_: unknown, secret: string): Own => ({ keyed: new KeyedTable(secret) }),
   view: ({ keyed, orders }): View => ({
     keyed,

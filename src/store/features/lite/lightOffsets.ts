@@ -1,6 +1,6 @@
 import { isLightQueueAt, MessageProperty, RESENT_MARK } from '../../../protocol/index.ts'
-import type { MessageBatch } from '../../append/batch.ts'
 import type { MessageInput } from '../../messageInput.ts'
+import type { LightAppends } from '../../state/optional.ts'
 import { PAIR_END } from '../../storedMessageView.ts'
 import { feedsLightQueues, type LightQueue } from './lightQueue.ts'
 import type { LightTable } from './lightTable.ts'
@@ -16,10 +16,10 @@ const NO_OFFSETS = new Uint8Array(0)
  * Assigns messages their offsets in light message queues as this leader appends them. A message
  * stores them in INNER_MULTI_QUEUE_OFFSET, in the order of the queues' names.
  */
-export class LightOffsets {
+export class LightOffsets implements LightAppends {
   readonly #table: LightTable
-  /** Counts changes of this node's role. */
-  #generation = 0
+  /** Counts changes of this node's role. A queue's `part` begins at 0. */
+  #generation = 1
   /** Queues of the messages that are being appended. */
   readonly #assigned: LightQueue[] = []
   #memory = allocateBuffer(4_096)
@@ -42,10 +42,6 @@ export class LightOffsets {
     this.#generation += 1
   }
 
-  /**
-   * Returns the property to append to the message's own, or an empty array. It is valid until the
-   * next call. Must be followed by `accepted` or `rejected`.
-   */
   assign({ topic, properties, lmqNamesAt, preparedTransactionOffset }: MessageInput): Uint8Array {
     if (lmqNamesAt === undefined || lmqNamesAt < 0) return NO_OFFSETS
     if (!this.#table.isOn) return NO_OFFSETS
@@ -87,17 +83,13 @@ export class LightOffsets {
     return end
   }
 
-  /** Like `assign`, for the messages of one entry. The returned properties stay valid. */
-  assignAll(messages: readonly MessageInput[]): Uint8Array[] {
-    return messages.map(message => {
-      const pair = this.assign(message)
-      return pair === NO_OFFSETS ? pair : Buffer.from(pair)
-    })
+  applying(queues: readonly LightQueue[]): void {
+    this.#table.expect(queues)
   }
 
-  accepted(batch: MessageBatch): void {
+  accepted(queues: LightQueue[]): void {
     if (this.#assigned.length === 0) return
-    for (const queue of this.#assigned) batch.lightQueues.push(queue)
+    for (const queue of this.#assigned) queues.push(queue)
     this.#assigned.length = 0
   }
 

@@ -6,10 +6,11 @@
  * the state database and in snapshots.
  */
 import { BoundedMap } from '../../../platform/index.ts'
-import { isLightQueue, isLightQueueAt, lightQueueOf } from '../../../protocol/index.ts'
+import { isLightQueueAt, lightQueueOf } from '../../../protocol/index.ts'
 import type { KeyValueChange, KeyValueStore } from '../../database/keyValueStore.ts'
 import { GapTable } from '../../epochs/offsetGaps.ts'
 import { UNIT_BYTES, type UnitSpan } from '../../queues/consumeQueue.ts'
+import { LightQueues } from '../../state/optional.ts'
 import { QuotaUsage, type QuotaUsageView } from '../../state/quotaUsage.ts'
 import {
   LightArrival,
@@ -21,6 +22,7 @@ import { LightCheckpoint } from './lightCheckpoint.ts'
 import { blockKey, blockOf, decodeBlock, decodeLightQueue, unitsFrom } from './lightCodec.ts'
 import { LightClient, type LightMemory, LightQueue, type LightReader } from './lightQueue.ts'
 import { LightRecords } from './lightRecords.ts'
+import { ReadableLightQueue } from './readableLightQueue.ts'
 import { NO_RECORD } from './records.ts'
 import { NO_UNIT } from './unitPool.ts'
 
@@ -34,12 +36,7 @@ const GROUP_NAMES_MAX = 4_096
 export const LIGHT_BYTES = { queue: 200, reader: 50, subscription: 300, client: 1_200 } as const
 
 /** Read-only view of the light message queues. Do not keep it beyond one event loop tick. */
-export interface LightView {
-  /**
-   * Whether the group uses light message queues. Until it does, INNER_MULTI_DISPATCH is ignored, as
-   * in earlier versions.
-   */
-  readonly isOn: boolean
+export interface LightView extends Readonly<Pick<LightQueues, 'isOn' | 'has'>> {
   readonly count: number
   /** Memory of the queues, of their offsets, and of their subscriptions. */
   readonly queueBytes: number
@@ -51,8 +48,6 @@ export interface LightView {
   readonly subscriptionUsage: QuotaUsageView
   /** Queues by the parent of their lite topic; the others count for ''. */
   readonly queueUsage: QuotaUsageView
-  /** Returns whether offsets of this topic are kept here. */
-  has(topic: string): boolean
   find(name: string): LightQueue | undefined
   client(group: string, id: string): LightClient | undefined
   clients(): IterableIterator<LightClient>
@@ -63,8 +58,7 @@ export interface LightView {
   all(prefix?: string): IterableIterator<LightQueue>
 }
 
-export class LightTable implements LightView {
-  isOn = false
+export class LightTable extends LightQueues implements LightView {
   readonly subscriptionUsage = new QuotaUsage()
   /** Start position of the log. Earlier messages were deleted. */
   startPosition = 0
@@ -84,6 +78,7 @@ export class LightTable implements LightView {
 
   /** `secret`: see `LightRecords`. */
   constructor(secret = '', gaps: GapTable = new GapTable(() => {})) {
+    super()
     this.#gaps = gaps
     this.#records = new LightRecords(secret)
     this.#checkpoint = new LightCheckpoint(this.#records)
@@ -118,7 +113,7 @@ export class LightTable implements LightView {
     return this.#checkpoint.changes
   }
 
-  find(name: string): LightQueue | undefined {
+  override find(name: string): LightQueue | undefined {
     const queue = this.#find(name)
     if (queue !== undefined) this.advanceStart(queue)
     return queue
@@ -143,13 +138,14 @@ export class LightTable implements LightView {
     return this.#clients.values()
   }
 
-  *all(prefix = ''): Generator<LightQueue> {
+  override *all(prefix = ''): Generator<LightQueue> {
     for (const record of this.#records.all(Buffer.from(prefix)))
       yield new LightQueue(this.#records, record)
   }
 
-  has(topic: string): boolean {
-    return this.isOn && isLightQueue(topic)
+  override readable(name: string, state: KeyValueStore): ReadableLightQueue | undefined {
+    const queue = this.find(name)
+    return queue && new ReadableLightQueue(queue, this, state)
   }
 
   /** Returns the queue of this name, added if missing. */
@@ -204,13 +200,11 @@ export class LightTable implements LightView {
     return new LightArrival(queue, tags)
   }
 
-  /** Returns -1 if the group has no offset. */
-  offset(group: string, name: string): number {
+  override offset(group: string, name: string): number {
     return this.#find(name)?.readerOf(group)?.offset ?? -1
   }
 
-  /** Returns false if there is no such queue, and for -1 if the group has no offset in it. */
-  putOffset(group: string, name: string, offset: number): boolean {
+  override putOffset(group: string, name: string, offset: number): boolean {
     const queue = this.#applied(name)
     const reader =
       queue?.readerOf(group) ??
@@ -231,7 +225,7 @@ export class LightTable implements LightView {
     return queue === undefined || queue.isEmpty ? undefined : queue
   }
 
-  groupsOf(name: string): string[] {
+  override groupsOf(name: string): string[] {
     const groups: string[] = []
     for (let reader = this.#find(name)?.readers; reader; reader = reader.next)
       if (reader.offset >= 0) groups.push(reader.group)
@@ -295,7 +289,7 @@ export class LightTable implements LightView {
   }
 
   /** Deletes all offsets of the group. */
-  deleteOffsets(group: string): void {
+  override deleteOffsets(group: string): void {
     for (const queue of this.all()) {
       const reader = queue.readerOf(group)
       if (reader === null || reader.offset < 0) continue
@@ -338,7 +332,7 @@ export class LightTable implements LightView {
   }
 
   /** Advances the queue's start if its first messages were trimmed from the log. */
-  advanceStart(queue: LightQueue): void {
+  override advanceStart(queue: LightQueue): void {
     const { units } = this.#records
     const start = this.startPosition
     if (queue.first === NO_UNIT || units.position(queue.first) >= start) return

@@ -4,7 +4,7 @@ import type { GroupsView } from '../../metadata/groups.ts'
 import { type OffsetTables, setLightOffset } from '../../metadata/offsets.ts'
 import type { TopicsView } from '../../metadata/topics.ts'
 import type { TrimView } from '../../metadata/trims.ts'
-import { command, type Table } from '../../state/table.ts'
+import { command, Pressure, type Table } from '../../state/table.ts'
 import { LITE_STARTS } from '../../values/liteStarts.ts'
 import type { ValueTables } from '../../values/table.ts'
 import type { PopOrderTable } from '../pop/popOrders.ts'
@@ -25,11 +25,8 @@ export interface Needs
   readonly orders: PopOrderTable
 }
 
-function begin({ light }: Needs, _: object): boolean {
-  if (light.isOn) return false
-  light.isOn = true
-  return true
-}
+/** Number of changed queues that makes a checkpoint urgent: each takes 2 µs of one tick to encode. */
+const CHANGES_URGENT = 20_000
 
 function subscribe(tables: Needs, { subscribe }: { subscribe: LightSubscribe }): boolean {
   const { group } = subscribe
@@ -52,13 +49,16 @@ function drop({ light, orders }: Needs, { drops }: { drops: readonly LightDrop[]
 }
 
 export const lightTable = {
+  feature: {
+    name: 'light message queues',
+    field: 'lightNamesEnd',
+    isNeededBy: settings => topicTypeOf(settings) === 'LITE'
+  },
   create: ({ gaps }, secret): { readonly light: LightTable } => ({
     light: new LightTable(secret, gaps)
   }),
   view: ({ light }): { readonly light: LightView } => ({ light }),
   commands: {
-    /** From here on, messages are added to the light message queues that they name. */
-    beginLight: command({ number: 50, apply: begin }),
     lightSubscribe: command({ number: 51, apply: subscribe }),
     lightDrop: command({ number: 52, apply: drop })
   },
@@ -76,6 +76,8 @@ export const lightTable = {
     [LIGHT_BLOCK_RECORD]: { compared: () => null }
   },
   unsaved: ({ light }) => light.changes,
+  pressure: ({ light }) =>
+    light.changes < CHANGES_URGENT ? Pressure.none : Pressure.checkpointNow,
   save: ({ light }, into) => light.capture(into),
   saved: ({ light }) => light.flushed(),
   loaded: ({ light }) => light.loaded(),

@@ -81,6 +81,7 @@ function change({ orders }: Needs, { change }: { change: PopOrderChange }): bool
 }
 
 export const popOrderTable = {
+  feature: { name: 'POP' },
   create: (): Own => ({ orders: new PopOrderTable() }),
   view: ({ orders }): PopOrdersView => ({
     orderBytes: orders.records.bytes,

@@ -60,6 +60,7 @@ function pinned({ pops, tiered, trim }: Needs): number {
 }
 
 export const popTable = {
+  feature: { name: 'POP' },
   create: (): Own => ({ pops: new PopTable() }),
   view: ({ pops }): View => ({ pops }),
   commands: {
@@ -110,6 +111,7 @@ export const popTable = {
     const { queueOffset, checkpoint } = readRelocated(copy)
     if (checkpoint !== null) pops.relocated(checkpoint, queueOffset, copy.physicalOffset)
   },
+  unacknowledged: ({ pops }) => [...pops.all()],
   oldestReadable: ({ pops }) => pops.oldestPosition,
   pinned,
   invariants: { 'each queue with a pop has a checkpoint': ({ pops }) => pops.count >= pops.queues }

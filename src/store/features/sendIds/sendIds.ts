@@ -1,21 +1,9 @@
-/**
- * The ids of sends, in the log and in memory. An entry lists those of its messages in its last
- * command, an empty offset commit.
- *
- *   (u48 producer id · u48 sequence · u32 offset in the entry's body · u16 messages) …
- */
+/** The ids of recent sends. tables/sendIdCodec.ts has their format in the log. */
 
 import { crc32 } from 'node:zlib'
 import type { SendId } from '../../../protocol/index.ts'
 import { PENDING_SENDS_MAX } from '../../append/append.ts'
-import { encodeCommand, TRAILER_LENGTH_BYTES } from '../../tables/commandCodec.ts'
-import type { Command } from '../../tables/commands.ts'
-
-export const SEND_ID_BYTES = 18
-/** Size of the command without any id, in bytes. */
-export const SEND_IDS_HEAD_BYTES = encodeSendIds([]).length
-/** Most bytes that an id adds to its entry. */
-export const SEND_ID_BYTES_MAX = SEND_IDS_HEAD_BYTES + SEND_ID_BYTES + TRAILER_LENGTH_BYTES
+import { SEND_ID_BYTES, type SendIds, type SendPosition } from '../../tables/sendIdCodec.ts'
 
 /** Memory of a producer's entry. */
 const PRODUCER_BYTES = 48
@@ -33,31 +21,11 @@ const RESERVE_FRACTION = 0.25
 /** Columns of a row. HIGHEST is the producer's highest sequence so far, PREVIOUS its last row. */
 const [PRODUCER, SEQUENCE, HIGHEST, PREVIOUS, POSITION, MESSAGES, COLUMNS] = [0, 1, 2, 3, 4, 5, 6]
 
-/** Where a send is stored. */
-export interface SendPosition {
-  /** Log position of its first message. The others follow it. */
-  readonly physicalOffset: number
-  readonly messages: number
-}
-
 /** Changes a client's id into one of its account, by which every member knows its share. */
 export function bindSendId(id: { producerId: number; sequence: number }, account: string): void {
   const hash = crc32(account)
   id.producerId = 1 + ((id.producerId + hash + Math.floor(id.sequence / SEQUENCES)) % (2 ** 48 - 1))
   id.sequence = (1 + (hash % SHARES_MAX)) * SEQUENCES + (id.sequence % SEQUENCES)
-}
-
-/** Returns the command for an entry's sends, whose positions are still relative to its body. */
-export function encodeSendIds(sends: readonly (SendId & SendPosition)[]): Buffer {
-  const sendIds = Buffer.allocUnsafe(sends.length * SEND_ID_BYTES)
-  let at = 0
-  for (const { producerId, sequence, physicalOffset, messages } of sends) {
-    at = sendIds.writeUIntBE(producerId, at, 6)
-    at = sendIds.writeUIntBE(sequence, at, 6)
-    at = sendIds.writeUInt32BE(physicalOffset, at)
-    at = sendIds.writeUInt16BE(messages, at)
-  }
-  return encodeCommand({ type: 'commitOffsets', offsets: [], sendIds })
 }
 
 /**
@@ -95,21 +63,6 @@ export class RecentSends {
   get bytes(): number {
     const entries = this.#lastRows.size + (this.#shares?.size ?? 0)
     return this.#rows.byteLength + entries * PRODUCER_BYTES + (this.#reserve?.bytes ?? 0)
-  }
-
-  /** Adds the ids of an entry whose body begins at this log position, and removes their command. */
-  takeFrom(commands: Command[], bodyPosition: number): void {
-    const last = commands.at(-1)
-    if (last?.type !== 'commitOffsets' || last.sendIds === undefined) return
-    const { sendIds } = last
-    commands.pop()
-    for (let at = 0; at + SEND_ID_BYTES <= sendIds.length; at += SEND_ID_BYTES)
-      this.add(
-        sendIds.readUIntBE(at, 6),
-        sendIds.readUIntBE(at + 6, 6),
-        bodyPosition + sendIds.readUInt32BE(at + 12),
-        sendIds.readUInt16BE(at + 16)
-      )
   }
 
   add(producerId: number, sequence: number, position: number, messages: number): void {
@@ -188,5 +141,41 @@ export class RecentSends {
     const grown = new Float64Array(Math.min(this.#capacity, 4 * this.#next) * COLUMNS)
     grown.set(this.#rows)
     this.#rows = grown
+  }
+}
+
+/** The applied sends, and those that this leader has accepted. */
+export class KnownSends implements SendIds {
+  /** Replayed entries count, so most survive a crash. */
+  readonly #applied: RecentSends
+  /** Those of this term. Their positions are not set. */
+  accepted = new RecentSends()
+
+  /** `bytes`: memory for the applied ones. */
+  constructor(bytes: number) {
+    this.#applied = RecentSends.within(bytes)
+  }
+
+  get bytes(): number {
+    return this.#applied.bytes + this.accepted.bytes
+  }
+
+  /** See `Store.findSend`. */
+  find(id: SendId): SendPosition | 'pending' | null {
+    return this.#applied.find(id) ?? (this.accepted.find(id) && 'pending')
+  }
+
+  roleChanged(): void {
+    this.accepted = new RecentSends()
+  }
+
+  applied(ids: Buffer, bodyPosition: number): void {
+    for (let at = 0; at + SEND_ID_BYTES <= ids.length; at += SEND_ID_BYTES)
+      this.#applied.add(
+        ids.readUIntBE(at, 6),
+        ids.readUIntBE(at + 6, 6),
+        bodyPosition + ids.readUInt32BE(at + 12),
+        ids.readUInt16BE(at + 16)
+      )
   }
 }

@@ -3,7 +3,7 @@ import type { TopicsView } from '../../metadata/topics.ts'
 import { oldestReadable, type TrimView } from '../../metadata/trims.ts'
 import { command, type Dispatcher, type EntryInfo, type Table } from '../../state/table.ts'
 import type { ValueTables } from '../../values/table.ts'
-import { type TieredChange, TieredTable, type TieredView } from './tiered.ts'
+import { HEAD_NAMESPACE, type TieredChange, TieredTable, type TieredView } from './tiered.ts'
 
 export interface Own {
   readonly tiered: TieredTable
@@ -24,6 +24,7 @@ function apply(tables: Needs, { change }: { change: TieredChange }, entry: Entry
 }
 
 export const tieredTable = {
+  feature: { name: 'tiered storage', namespace: HEAD_NAMESPACE },
   create: (tables): Own => ({ tiered: new TieredTable(topicRecordsOf(tables)) }),
   view: ({ tiered }): View => ({ tiered }),
   commands: {

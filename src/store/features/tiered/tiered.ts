@@ -13,12 +13,14 @@ import { partitionPoint } from '../../../platform/index.ts'
 import { isLightQueue, isSystemTopic } from '../../../protocol/index.ts'
 import type { CopiedSegment } from '../../../raft/index.ts'
 import type { TopicRecords } from '../../epochs/topicEpochs.ts'
+import { TieredRanges } from '../../state/optional.ts'
 import { jsonValues, NUMBER_VALUES, ValueMap } from '../../values/valueMap.ts'
 
-const HEAD = new ValueMap('history', jsonValues<TieredHead>())
+export const HEAD_NAMESPACE = 'history'
+const HEAD = new ValueMap(HEAD_NAMESPACE, jsonValues<TieredHead>())
 const HEAD_KEY = 'head'
 /** Position of the latest deletion whose record was evicted. */
-const EVICTED = new ValueMap('history', NUMBER_VALUES)
+const EVICTED = new ValueMap(HEAD_NAMESPACE, NUMBER_VALUES)
 const EVICTED_KEY = 'forgotten'
 /** By first position. */
 const SEGMENTS = new ValueMap('historySegments', jsonValues<StoredSegment>())
@@ -108,14 +110,14 @@ export type TieredView = Readonly<
   >
 >
 
-export class TieredTable {
-  isOn = false
-  head: TieredHead | null = null
+export class TieredTable extends TieredRanges {
+  override head: TieredHead | null = null
   /** By position. */
   segments: StoredSegment[] = []
   readonly #values: TopicRecords
 
   constructor(values: TopicRecords) {
+    super()
     this.#values = values
   }
 
@@ -132,8 +134,8 @@ export class TieredTable {
     return segment.firstPosition + (this.head?.segmentBytes ?? 0)
   }
 
-  /** Position up to which a trim leaves no gap. It is beyond `stored` after a change of folders. */
-  get storedUntil(): number {
+  /** It is beyond `stored` after a change of folders. */
+  override get storedUntil(): number {
     const last = this.segments.at(-1)
     return Math.max(this.head?.stored ?? 0, last === undefined ? 0 : this.endOf(last))
   }
@@ -144,8 +146,7 @@ export class TieredTable {
     return segment !== undefined && segment.firstPosition <= position ? segment : undefined
   }
 
-  /** Returns the first position from this one on that the bucket has; infinite if there is none. */
-  storedFrom(position: number): number {
+  override storedFrom(position: number): number {
     const next = this.segments[this.#indexFrom(position)]
     return Math.max(position, next?.firstPosition ?? Number.POSITIVE_INFINITY)
   }
@@ -160,17 +161,40 @@ export class TieredTable {
     return end < (this.head?.stored ?? 0) ? end : -1
   }
 
-  /**
-   * Returns the position before which the topic's messages belong to a deleted topic of the same
-   * name.
-   */
-  topicStartPosition(topic: string): number {
+  override topicStartPosition(topic: string): number {
     const recorded = DELETED.get(this.#values, topic)
     if (recorded !== undefined) return recorded
     // Any name that is not in use may have had its record evicted. These two kinds need no
     // settings.
     const isInUse = this.#values.hasTopic(topic) || isSystemTopic(topic) || isLightQueue(topic)
     return isInUse ? 0 : this.#evicted
+  }
+
+  /**
+   * Returns the log range [from, to) in which `timeMs` falls. Messages before it were stored before
+   * `timeMs` or have been deleted; messages after it were not. `localPosition` is the start of the
+   * local log.
+   */
+  rangeOfTime(localPosition: number, timeMs: number): [from: number, to: number] {
+    const segment = this.segments.find(({ lastStoreMs }) => lastStoreMs >= timeMs)
+    if (segment === undefined || segment.firstPosition >= localPosition)
+      return [localPosition, Number.POSITIVE_INFINITY]
+    const { firstPosition, firstStoreMs } = segment
+    return [firstPosition, firstStoreMs >= timeMs ? firstPosition : this.endOf(segment)]
+  }
+
+  /** Estimates the store time at a position, or at the next one that is stored; -1 if none is. */
+  estimateStoreTime(position: number): number {
+    const segment = this.segmentAt(position)
+    if (segment === undefined || segment.lastStoreMs === 0) {
+      const next = this.segments.find(
+        ({ firstPosition, lastStoreMs }) => firstPosition > position && lastStoreMs > 0
+      )
+      return next?.firstStoreMs ?? -1
+    }
+    const { firstPosition, bytes, firstStoreMs, lastStoreMs } = segment
+    const fraction = Math.min(1, (position - firstPosition) / bytes)
+    return Math.round(firstStoreMs + fraction * (lastStoreMs - firstStoreMs))
   }
 
   get #evicted(): number {
@@ -264,8 +288,7 @@ export class TieredTable {
     return this.head !== null && this.storedUntil < this.head.beganAt
   }
 
-  /** Called when the log was trimmed. */
-  skipTo(position: number): void {
+  override skipTo(position: number): void {
     if (this.head === null || position <= this.head.stored) return
     const gapLosesAll = this.gapLosesAll && position > this.storedUntil
     if (gapLosesAll) this.#expire(position)

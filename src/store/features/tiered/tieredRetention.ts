@@ -19,6 +19,7 @@ import {
   owedBacklogs
 } from '../../retention/unconsumed.ts'
 import type { Tables } from '../../tables/tables.ts'
+import type { TrimVerifier } from '../../tieredService.ts'
 import type { StoredSegment } from './tiered.ts'
 
 export interface TieredSettings extends PolicySettings {
@@ -26,21 +27,6 @@ export interface TieredSettings extends PolicySettings {
   tieredReservedMs: number
   /** Whether the operator has turned tiered storage off. */
   tieredEnds: boolean
-}
-
-export interface TrimVerdict {
-  /** Position up to which the objects were just read back and found intact. */
-  readonly intactUntil: number
-  /** Position of the first segment with a missing or damaged object; infinite if none is known. */
-  readonly lostFrom: number
-  /** Whether the bucket fails, or is too slow to wait for. */
-  readonly isStalled: boolean
-}
-
-/** Reads uploaded segments back before they are deleted locally (R-H2). */
-export interface TrimVerifier {
-  /** Resolves within seconds. Longer work continues, and counts for the next call. */
-  verify(from: number, until: number): Promise<TrimVerdict>
 }
 
 export interface TieredRetentionHost extends CountingHost {

@@ -155,6 +155,11 @@ async function expire(tables: Needs, log: Log): Promise<void> {
 }
 
 export const expiryTable = {
+  feature: {
+    name: 'a time to live',
+    namespace: NAMESPACE,
+    isNeededBy: settings => timeToLiveMs(settings) > 0
+  },
   create({ valueTable }): Own {
     const unexpired = new Map<string, Start>()
     valueTable.watch(NAMESPACE, (topic, value) =>

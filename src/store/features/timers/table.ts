@@ -1,5 +1,5 @@
 import { SystemTopic } from '../../../protocol/index.ts'
-import { command, type Table } from '../../state/table.ts'
+import { command, Pressure, type Table } from '../../state/table.ts'
 import type { WaitingValues } from '../compaction/waitingValues.ts'
 import {
   decodeTimers,
@@ -50,10 +50,11 @@ async function pinned(tables: Needs, { segments, lookups }: Log): Promise<number
 }
 
 export const timerTable = {
+  feature: { name: 'timer messages', topic: SystemTopic.TIMER },
   create: (): Own => ({ timers: new TimerTable() }),
   view: ({ timers }): View => ({ timers }),
-  messageApplied({ timers, waitingValues }, message, topic) {
-    if (topic === SystemTopic.TIMER && timers.addMessage(message) >= 0) waitingValues.begin(message)
+  messageApplied({ timers, waitingValues }, message) {
+    if (timers.addMessage(message) >= 0) waitingValues.begin(message)
   },
   changes: {
     /** The earliest due time of the new timer messages, if there are any. */
@@ -77,6 +78,9 @@ export const timerTable = {
     },
     [TIMER_RECORD]: { compared: () => '' }
   },
+  pressure: ({ timers }) =>
+    (timers.isUrgent ? Pressure.checkpointNow : 0) + (timers.isBehind ? Pressure.rejectSends : 0),
+  tombstones: ({ timers }) => timers.takeTombstones() ?? undefined,
   save: ({ timers }, into) => timers.capture(into),
   saved: ({ timers }) => timers.flushed(),
   pinned,

@@ -63,14 +63,14 @@ function withPosition(prefix: string, position: number): Buffer {
 }
 
 export const transactionTable = {
+  feature: { name: 'transactions', topic: SystemTopic.TRANS_HALF },
   create: (): Own => ({ unresolved: new TransactionTable() }),
   view: ({ unresolved }): TransactionsView => ({
     transactions: unresolved.byOffset,
     transactionUsage: unresolved.usage,
     transactionsOfTopics: unresolved.topicUsage
   }),
-  messageApplied({ unresolved, waitingValues }, message, topic, timeMs) {
-    if (topic !== SystemTopic.TRANS_HALF) return
+  messageApplied({ unresolved, waitingValues }, message, _topic, timeMs) {
     waitingValues.begin(message)
     unresolved.open(message, timeMs)
   },
