@@ -176,7 +176,7 @@ export class ClusterSource {
     return stats?.statsMinute.tps ?? 0
   }
 
-  /** Returns what the group of the leader at `host:port` still owes. */
+  /** Returns what is pending at the group of the leader at `host:port`. */
   drainStatus(leader: string): Promise<DrainStatus> {
     return this.#shared.cached.drains.get(leader)
   }

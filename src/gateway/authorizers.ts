@@ -141,7 +141,8 @@ export class Authorizers {
   async #list(): Promise<void> {
     const membership = await new NameServerAdmin(this.#requester).membership()
     const listed = groupsIn(membership, null).filter(
-      data => data.addresses.size > 0 || membership.records.get(data.brokerName)?.state !== 'empty'
+      data =>
+        data.addresses.size > 0 || membership.records.get(data.brokerName)?.state !== 'drained'
     )
     if (listed.every(({ addresses }) => addresses.size === 0))
       throw new ClientError('NO_LEADER', 'no broker of the cluster is registered')

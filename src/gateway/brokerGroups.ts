@@ -58,7 +58,7 @@ export class BrokerGroups {
     )
     for (const [name, { state }] of records) {
       const isListed = (brokers.get(name)?.addresses.size ?? 0) > 0
-      if (isListed || (state !== 'removed' && state !== 'empty')) this.#gone.delete(name)
+      if (isListed || (state !== 'removed' && state !== 'drained')) this.#gone.delete(name)
       else if (!this.#gone.has(name)) {
         this.#gone.add(name)
         for (const listener of this.#listeners) listener(name)

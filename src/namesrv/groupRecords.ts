@@ -60,7 +60,7 @@ export function notifyLeaders(
   }
 }
 
-/** Changes the state of a group that has a record, so that RocketMQ's tools drain it durably. */
+/** Changes the state of a group that has a record, so that RocketMQ's tools change it durably. */
 export async function setGroupState(
   context: NameServerContext,
   brokerName: string,

@@ -1,5 +1,5 @@
 import {
-  isDrained,
+  isReadOnly,
   LanguageCode,
   type RemotingCommand,
   RequestCode,
@@ -69,7 +69,7 @@ export function routeHandlers(context: NameServerContext): NameServerHandlers {
       orderTopicConf: config.values.orderMessageEnable
         ? context.kv.get(ORDER_TOPIC_CONFIG, topic)
         : null,
-      isDrained: brokerName => isDrained(groupRecord(context, brokerName)?.state),
+      isReadOnly: brokerName => isReadOnly(groupRecord(context, brokerName)?.state),
       supportActingMaster: config.values.supportActingMaster
     })
     const fields = canRepeat ? { canRepeat, hasStaleReports: hasStaleReports(context, topic) } : {}
@@ -126,7 +126,7 @@ export function routeHandlers(context: NameServerContext): NameServerHandlers {
         'wipeTopicCount',
         perm => perm & ~TopicPerm.write
       )
-      await setGroupState(context, header.brokerName, 'drained')
+      await setGroupState(context, header.brokerName, 'read-only')
       return responseTo(code, { wipeTopicCount: count })
     },
 

@@ -43,7 +43,7 @@ export function routeOf(
     needsAddresses: boolean
     orderTopicConf: string | null
     supportActingMaster: boolean
-    isDrained(brokerName: string): boolean
+    isReadOnly(brokerName: string): boolean
   }
 ): TopicRouteData | null {
   const { table } = context
@@ -62,8 +62,8 @@ export function routeOf(
     // routes keep a replaced group: a rollback needs the clients' heartbeats there.
     const isReplaced = queues.perm === 0 && brokerName.endsWith(REPLACED_SUFFIX)
     if (isReplaced && topic.startsWith(RETRY_PREFIX)) continue
-    // A group that was drained while it was down registers before it learns of that.
-    const perm = options.isDrained(brokerName) ? queues.perm & ~TopicPerm.write : queues.perm
+    // A group that was made read-only while it was down registers before it learns of that.
+    const perm = options.isReadOnly(brokerName) ? queues.perm & ~TopicPerm.write : queues.perm
     const isWritable = (perm & TopicPerm.write) !== 0 && !replaced.includes(brokerName)
     const places = isWritable ? parseRepeats(queues.repeats).count : 0
     for (let n = 0; n < places; n++) writable.push(`${brokerName}:${queues.writeQueueNums}`)

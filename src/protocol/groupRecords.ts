@@ -8,23 +8,34 @@ import { isNewerRecord, isValidVersion, nextVersion } from './recordVersions.ts'
 /** KV namespace of the records, by broker name. */
 export const GROUP_RECORDS = 'LEDGERMQ_BROKER_GROUPS'
 
-export const GROUP_STATES = ['active', 'drained', 'fenced', 'empty', 'removed'] as const
+export const GROUP_STATES = ['active', 'read-only', 'draining', 'drained', 'removed'] as const
+/** The spelling of the same states on the wire and on disk. Its `drained` means read-only. */
+export const ENCODED_STATES = ['active', 'drained', 'fenced', 'empty', 'removed'] as const
 const RECORD = /^(\d{1,15}) (\w+) (.{1,255})$/
 
 /**
- * A `drained` group is read-only in routes. A `fenced` one also rejects sends, and an `empty` one
- * also owes nothing. A `removed` one keeps a record to outdate older copies.
+ * A `read-only` group is so in routes. A `draining` one also rejects sends, and a `drained` one also
+ * has nothing pending. A `removed` one keeps a record to outdate older copies.
  */
 export type GroupState = (typeof GROUP_STATES)[number]
 
+export function encodeGroupState(state: GroupState): (typeof ENCODED_STATES)[number] {
+  return ENCODED_STATES[GROUP_STATES.indexOf(state)]!
+}
+
+/** Returns undefined for an unknown spelling. */
+export function decodeGroupState(text: string | undefined): GroupState | undefined {
+  return GROUP_STATES.find(state => encodeGroupState(state) === text)
+}
+
 /** Returns whether routes show a group as read-only. */
-export function isDrained(state: GroupState | undefined): boolean {
-  return state === 'drained' || isFenced(state)
+export function isReadOnly(state: GroupState | undefined): boolean {
+  return state === 'read-only' || isFenced(state)
 }
 
 /** Returns whether a group rejects the sends of producers. */
 export function isFenced(state: GroupState | undefined): boolean {
-  return state === 'fenced' || state === 'empty'
+  return state === 'draining' || state === 'drained'
 }
 
 export interface GroupRecord {
@@ -35,7 +46,7 @@ export interface GroupRecord {
 }
 
 export function groupRecordText({ version, state, cluster }: GroupRecord): string {
-  return `${version} ${state} ${cluster}`
+  return `${version} ${encodeGroupState(state)} ${cluster}`
 }
 
 /** Returns undefined if the text is not a record. */
@@ -45,7 +56,7 @@ export function parseGroupRecord(
 ): GroupRecord | undefined {
   const [, version, name, cluster = ''] = RECORD.exec(text ?? '') ?? []
   if (!isValidVersion(Number(version), wallMs)) return undefined
-  const state = GROUP_STATES.find(each => each === name)
+  const state = decodeGroupState(name)
   return state && { version: Number(version), state, cluster }
 }
 

@@ -72,7 +72,7 @@ async function twoGroups(t: Test) {
   }
   /** Runs one round of the drain. */
   const round = () => run(`${DRAIN} --timeout 0`)
-  const fence = () => eventually(() => round().then(() => stateAt(b) === 'fenced'))
+  const fence = () => eventually(() => round().then(() => stateAt(b) === 'draining'))
   /** Sends as a producer with an old route does. */
   const send = ({ address }: Broker, properties: Record<string, string> = {}) => {
     const head = { a: 'P', b: 'T', c: '', d: 1, e: 0, f: 0, g: 1, h: 0 }
@@ -194,12 +194,12 @@ t.test('a drain awaits consumers and transactions, and a reset revokes it', asyn
   })
   t.match(await run(DRAIN), { status: 0 })
   t.equal(a.store.queues.maxOffset('Next', 0), 2, 'steps complete behind the fence')
-  t.equal(stateAt(a), 'empty')
+  t.equal(stateAt(a), 'drained')
   await worker.close()
   t.match(await run('resetOffsetByTime -g G -t T -s 0'), { status: 0 })
-  t.equal(stateAt(a), 'fenced')
+  t.equal(stateAt(a), 'draining')
   await eventually(
-    async () => (await admin.nameServers.membership()).records.get('b')?.state === 'fenced'
+    async () => (await admin.nameServers.membership()).records.get('b')?.state === 'draining'
   )
   await stop(b)
   t.match(await run('removeBrokerGroup -b b'), { status: 1, text: 'no finished drain' })
@@ -210,7 +210,7 @@ t.test('the fence outlasts a restart, until addWritePerm', async t => {
   await mq.send('T', 1)
   await fence()
   for (const value of [2, 3]) t.equal((await mq.send('T', value)).queue.brokerName, 'a')
-  await until(() => stateAt(a) === 'fenced')
+  await until(() => stateAt(a) === 'draining')
   t.match(await run('drainBrokerGroup -b a'), { status: 1, text: 'last writable group' })
   await stop(b)
   const back = await start('b')
@@ -220,7 +220,7 @@ t.test('the fence outlasts a restart, until addWritePerm', async t => {
   await run('addWritePerm -b b')
   await t.resolves(send(back))
   const draining = run('drainBrokerGroup -b b --routeWait 3600')
-  await until(() => stateAt(back) === 'drained')
+  await until(() => stateAt(back) === 'read-only')
   await run('addWritePerm -b b')
   t.match(await draining, { status: 1, text: 'cancelled the drain' })
 })

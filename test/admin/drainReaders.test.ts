@@ -130,7 +130,7 @@ for (const [expressionType, subscription, isOrdered] of [
       await commit(a, 'G', 1)
       await c.run(`${DRAIN} a`)
       await c.run('resetOffsetByTime -g G -t T -s 0')
-      t.equal(ownRecord(a).state, 'fenced')
+      t.equal(ownRecord(a).state, 'draining')
     })
   )
 
@@ -147,7 +147,7 @@ t.test(
     await Promise.allSettled([c.run(`${DRAIN} a`), c.run(`${DRAIN} b`)])
     t.strictSame(
       brokers.map(each => ownRecord(each).state).sort((a, b) => a.localeCompare(b)),
-      ['active', 'empty']
+      ['active', 'drained']
     )
   })
 )
@@ -178,7 +178,7 @@ t.test(
 )
 
 t.test(
-  'abandoned transactions and the longest properties move, and an empty group takes no retry',
+  'abandoned transactions and the longest properties move, and a drained group takes no retry',
   withGroups(
     { transactionCheckMax: '0', transactionCheckInterval: '500', transactionTimeOut: '500' },
     async (t, c) => {
@@ -252,7 +252,7 @@ t.test(
     t.match(await c.run(`${DRAIN} b`, 2), /wait +no group has an offset in %LMQ%inbox/)
     await c.run(`${DRAIN} b --discard lmq`)
     await c.pause(6_000)
-    t.equal(ownRecord(b).state, 'empty')
+    t.equal(ownRecord(b).state, 'drained')
   })
 )
 
@@ -275,7 +275,7 @@ for (const discards of [false, true])
   )
 
 t.test(
-  'an empty group confirms a retry only when another group knows of its new debt',
+  'a drained group confirms a retry only when another group knows that it is pending',
   withGroups({}, async (t, c) => {
     const { admin, send, commit } = clientsOf(c)
     const [a] = [await c.start('a'), await c.start('b')]

@@ -232,7 +232,7 @@ t.test('a group stays drained until addWritePerm', async t => {
   await admin.nameServers.wipeWritePerm(namesrvAddr, 'b')
   const back = await start('b')
   t.equal(await writable('T'), 'a', "the request of RocketMQ's tools drains a stopped group")
-  await until(() => stateAt(back, 'b') === 'drained')
+  await until(() => stateAt(back, 'b') === 'read-only')
 })
 
 t.test('the keys of a strictly ordered topic wait for their group', async t => {

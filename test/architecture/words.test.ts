@@ -56,6 +56,15 @@ t.test('no identifier of the product contains a retired word', async t => {
   t.strictSame([...unused], [], 'every exception is still needed')
 })
 
+t.test('the drain has pending items, and pauses sends', async t => {
+  const found = filesIn('src').flatMap(path => {
+    // Elsewhere a token bucket has a debt, and a client may owe a packet.
+    const retired = /\/drain[/.]/.test(path) ? /debt|\b#?owe[ds]?\b|sendHold/i : /sendHold/i
+    return retired.test(readFileSync(path, 'utf8').replace("pending: 'debts'", '')) ? path : []
+  })
+  t.strictSame(found, [])
+})
+
 t.test('the code has each camel-case name that a comment quotes', async t => {
   const known = new Set(Object.values(FOREIGN).flatMap(names => names.split(/\s+/)))
   const quoted = new Map<string, string>()

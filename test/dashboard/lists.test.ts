@@ -231,14 +231,14 @@ t.test(
   "a drain's list counts the items that it omits, also those that the broker sums",
   async t => {
     const subjects = ['(76 more)', ...Array.from({ length: 12 }, (_, i) => `T${i}`)]
-    const debts = subjects.map(subject => ({
+    const pending = subjects.map(subject => ({
       kind: 'lag',
       subject,
       count: 1,
       action: 'wait' as const,
       reason: ''
     }))
-    const drain = { state: 'fenced' as const, left: 88, moved: 0, debts, problems: [] }
+    const drain = { state: 'draining' as const, left: 88, moved: 0, pending, problems: [] }
     const view = {
       translate: translator('en'),
       query: { of: () => '' },

@@ -40,11 +40,11 @@ async function twoGroups(t: Test, options = '') {
     return { status: await runMqadmin(line.split(' '), io), text }
   }
   const drain = (more = '') => mqadmin(`drainBrokerGroup -b a --routeWait 0${options}${more}`)
-  /** Drains until the group is fenced, and resolves to what it owes then. */
+  /** Drains until the group rejects sends, and resolves to what is pending then. */
   const fence = async (): Promise<string> => {
     await eventually(async () => {
       await drain(' --timeout 0')
-      return (await a.admin.nameServers.membership()).records.get('a')?.state === 'fenced'
+      return (await a.admin.nameServers.membership()).records.get('a')?.state === 'draining'
     })
     return (await drain(' --dryRun')).text
   }
@@ -95,9 +95,9 @@ for (const home of ['a', 'b'])
     for (const key of ['deleted', 'kept', 'replaced'])
       await sender.publish(`Plant/state/${key}`, 'old', { retain: true })
 
-    const owes = await fence()
-    t.match(owes, /MQTT messages.*the client owed:/)
-    t.match(owes, /the client sender owes a PUBREL/)
+    const pending = await fence()
+    t.match(pending, /MQTT messages.*the client owed:/)
+    t.match(pending, /the client sender has yet to send a PUBREL/)
     await sender.publish('Plant/state/replaced', 'new', { retain: true, qos: 2, messageId: 901 })
     await sender.publish('Plant/state/deleted', '', { retain: true })
     await passes('during')
@@ -156,9 +156,9 @@ t.test('JMS subscriptions and temporary queues outlive their broker group', asyn
   const news = connection.open_sender('News')
   await jms.send(news, { body: 'before' })
 
-  const owes = await fence()
-  t.match(owes, /JMS messages.*the subscription reader\|all/)
-  t.match(owes, 'Not counted: JMS subscribers')
+  const pending = await fence()
+  t.match(pending, /JMS messages.*the subscription reader\|all/)
+  t.match(pending, 'Not counted: JMS subscribers')
   t.equal(await jms.send(news, { body: 'during' }), 'accepted')
   const got = new Set<unknown>()
   for (const receiver of [replies, await subscribe(port)])

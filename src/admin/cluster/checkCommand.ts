@@ -8,10 +8,10 @@ import {
   type RaftStatus
 } from '../../client/index.ts'
 import { isConnectionReset, pause, reasonOf } from '../../platform/index.ts'
-import { isDrained, isSlave, ResponseCode } from '../../protocol/index.ts'
+import { isReadOnly, isSlave, ResponseCode } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { flag, value } from '../cli/options.ts'
-import { owedText } from '../drain/pending.ts'
+import { pendingText } from '../drain/pending.ts'
 import { differingSettings } from './differingSettings.ts'
 import {
   availableUpgrade,
@@ -98,10 +98,10 @@ async function findingsOf(context: CommandContext, cluster: string | null): Prom
     const { brokerName } = group
     const state = membership.records.get(brokerName)?.state
     if (isMissing(group)) findings.push({ level: 2, text: absenceText(group), next: START_MEMBERS })
-    else if (isDrained(state)) {
-      const owed = await owedText(context, group)
-      const text = state === 'empty' ? 'is drained and can be removed' : 'is read-only'
-      findings.push({ level: owed === null ? 0 : 1, text: owed ?? `${brokerName} ${text}` })
+    else if (isReadOnly(state)) {
+      const pending = await pendingText(context, group)
+      const text = state === 'drained' ? 'is drained and can be removed' : 'is read-only'
+      findings.push({ level: pending === null ? 0 : 1, text: pending ?? `${brokerName} ${text}` })
     }
   }
   const groups = new Map<string, BrokerData>()

@@ -19,7 +19,7 @@ import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
 import { flag, required } from '../cli/options.ts'
 import { atEach, fromEach } from '../cli/reach.ts'
-import { owedText } from '../drain/pending.ts'
+import { pendingText } from '../drain/pending.ts'
 import { SOURCE, serverValue, settingsText } from '../text/values.ts'
 import { ORDER_NAMESPACE } from '../topics/topicCommands.ts'
 import { brokersNamed } from './brokerNames.ts'
@@ -66,8 +66,8 @@ export const wipeWritePerm = command({
     if (!force) await checkNoRecurringJobs(context, brokerName)
     yield* changeWritePerm(context, brokerName, 'wipeWritePerm')
     await warnOfOrderedTopics(context, brokerName)
-    const owed = await owedText(context, await brokersNamed(context, brokerName))
-    if (owed !== null) context.warn(owed)
+    const pending = await pendingText(context, await brokersNamed(context, brokerName))
+    if (pending !== null) context.warn(pending)
   },
   text: result => `wipe ${writePermText(result)}`
 })
@@ -120,7 +120,7 @@ async function* changeWritePerm(
     }
   }
   if (isMissing(group)) return
-  const state = method === 'wipeWritePerm' ? 'drained' : 'active'
+  const state = method === 'wipeWritePerm' ? 'read-only' : 'active'
   const known = (await nameServers.membership()).records.get(brokerName)
   const before = known ?? ({ version: 0, state, cluster: group.cluster } as const)
   const record = groupRecordText(nextGroupRecord(before, state, context.platform.clock.wallMs()))
@@ -128,7 +128,7 @@ async function* changeWritePerm(
     const isStored = await callLeader(context, brokerName, at =>
       storeRecord(context, at, brokerName, record)
     )
-    if (!isStored && state === 'drained')
+    if (!isStored && state === 'read-only')
       context.warn(
         `${brokerName} cannot store this, and may become writable when it registers again. To prevent that, set its brokerPermission to 4`
       )
@@ -174,7 +174,10 @@ export const removeBrokerGroup = command({
   name: 'removeBrokerGroup',
   description: 'Remove a broker group from its cluster, after it was drained and stopped',
   example: '-b RaftNode00',
-  options: { ...BROKER_NAME, force: flag('f', 'remove it without a drain, and lose what it owes') },
+  options: {
+    ...BROKER_NAME,
+    force: flag('f', 'remove it without a drain, and lose what is pending there')
+  },
   async *run(context, { brokerName, force }) {
     const { nameServers, caller } = context.admin
     const { brokers, records } = await nameServers.membership()
@@ -185,7 +188,7 @@ export const removeBrokerGroup = command({
       )
     const known = records.get(brokerName)
     if (known === undefined) throw new CommandError(`there is no broker group ${brokerName}`)
-    if (!force && known.state !== 'empty' && known.state !== 'removed')
+    if (!force && known.state !== 'drained' && known.state !== 'removed')
       throw new CommandError(
         `${brokerName} has no finished drain, and may still have unconsumed or scheduled messages. Start it and run drainBrokerGroup, or accept their loss with --force`
       )

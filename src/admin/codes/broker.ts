@@ -332,7 +332,7 @@ export const brokerCodes: LogCodes = {
   LMQ3059: {
     level: 'warn',
     summary:
-      'A due message of a static or drained topic could not be forwarded to the group that now leads its queue. It is stored in another queue, or retried.',
+      'A due message of a static or moved topic could not be forwarded to the group that now leads its queue. It is stored in another queue, or retried.',
     remedy: 'Check that the logged broker group is running and reachable.'
   },
   LMQ3060: {
@@ -508,8 +508,7 @@ export const brokerCodes: LogCodes = {
   },
   LMQ3660: {
     level: 'warn',
-    summary:
-      'A broker group whose drain had finished owes something again, as after an offset reset.',
+    summary: 'A drained broker group has pending items again, as after an offset reset.',
     remedy: 'Repeat `mqadmin drainBrokerGroup` before you stop the group.'
   }
 }

@@ -1,11 +1,11 @@
 import { absenceText, ClientError, isMissing, isRejection } from '../../client/index.ts'
 import { pause, reasonOf } from '../../platform/index.ts'
 import {
-  type Debt,
   DISCARDABLE,
   type DrainStatus,
   GatewayTopic,
   isFenced,
+  type PendingItem,
   RequestCode,
   ResponseCode
 } from '../../protocol/index.ts'
@@ -22,22 +22,22 @@ import { TOOL_STEPS } from './steps.ts'
 /** Clients poll their routes every 30 s, and RocketMQ's Go client repeats no rejected send. */
 const ROUTE_WAIT_SECONDS = 35
 const ROUND_PAUSE_MS = 500
-/** Exit status if the group still has debts at the timeout. */
+/** Exit status if the group still has pending items at the timeout. */
 const UNFINISHED = 2
-const DEBTS = table('%-32s  %-40s  %10s  %-7s  %s%n', '#Owed|#Subject|#Count|#Action|#Reason')
+const PENDING = table('%-32s  %-40s  %10s  %-7s  %s%n', '#Pending|#Subject|#Count|#Action|#Reason')
 const BALANCE = table('%-32s  %10s  %10s  %10s%n', '#Balance|#At Start|#Moved|#Left')
 
 export const drainBrokerGroup = command({
   name: 'drainBrokerGroup',
   description:
-    'Move or await all that a broker group owes, so that it can be removed. Repeat it to resume; addWritePerm cancels it',
+    'Move or await all that is pending at a broker group, so that it can be removed. Repeat it to resume; addWritePerm cancels it',
   example: '-b RaftNode00 --timeout 600',
   options: {
     brokerName: required('b', 'name of the broker group'),
-    dryRun: flag('', 'only show what the group owes'),
+    dryRun: flag('', 'only show what is pending'),
     discard: value(
       '',
-      'debts to give up, separated by commas: keys (of deduplication), lmq and ordered (messages of such queues and topics without a consumer group)'
+      'what to give up, separated by commas: keys (of deduplication), lmq and ordered (messages of such queues and topics without a consumer group)'
     ),
     timeout: value('', 'seconds after which to stop with exit status 2; default: never', integer),
     routeWait: value(
@@ -63,13 +63,13 @@ export const drainBrokerGroup = command({
       )
     const report = drain.report()
     yield report
-    const reasons = [...drain.obstacles.map(debtText), ...(dryRun ? report.problems : [])]
+    const reasons = [...drain.obstacles.map(itemText), ...(dryRun ? report.problems : [])]
     if (reasons.length > 0)
       throw new CommandError(`${brokerName} cannot be drained now: ${reasons.join('; ')}`)
     if (!dryRun && !report.isFinished) context.status = UNFINISHED
   },
   text(report, { dryRun }) {
-    const { brokerName, debts, problems, balance, history, isTiered, isFinished } = report
+    const { brokerName, pending, problems, balance, history, isTiered, isFinished } = report
     const topics = history.map(({ topic, messages }) => `${topic || 'other topics'} (${messages})`)
     const lines = [
       ...problems.map(problem => `PROBLEM: ${problem}`),
@@ -81,11 +81,11 @@ export const drainBrokerGroup = command({
         "Its audit trail ends too: keep its members' audit files, or the output of auditTrail."
       )
     if (isFinished)
-      lines.push(`${brokerName} owes nothing. Stop it, and run removeBrokerGroup -b ${brokerName}`)
+      lines.push(`${brokerName} is drained. Stop it, and run removeBrokerGroup -b ${brokerName}`)
     else if (dryRun) lines.push('Nothing was changed.')
-    else if (debts.every(({ action }) => action !== 'refuse'))
+    else if (pending.every(({ action }) => action !== 'refuse'))
       lines.push('The drain is not finished: repeat it.')
-    const owed = DEBTS.of(debts, each => [
+    const rows = PENDING.of(pending, each => [
       each.kind,
       each.subject,
       each.count,
@@ -94,7 +94,7 @@ export const drainBrokerGroup = command({
     ])
     const sums = BALANCE.of(balance, each => [each.kind, each.atStart, each.moved, each.left])
     return (
-      (debts.length > 0 ? owed : '') + (dryRun ? '' : sums) + textOf(lines, each => `${each}\n`)
+      (pending.length > 0 ? rows : '') + (dryRun ? '' : sums) + textOf(lines, each => `${each}\n`)
     )
   }
 })
@@ -120,11 +120,11 @@ function rethrow(error: unknown): never {
   throw new CommandError(reasonOf(error), { cause: error })
 }
 
-function debtText({ kind, subject, count, reason }: Debt): string {
+function itemText({ kind, subject, count, reason }: PendingItem): string {
   return `${kind}${subject && ` of ${subject}`} (${count})${reason && `: ${reason}`}`
 }
 
-/** Requests rounds until a group is empty. All progress is in the brokers' logs. */
+/** Requests rounds until a group is drained. All progress is in the brokers' logs. */
 class GroupDrain {
   readonly #context: CommandContext
   readonly #name: string
@@ -144,15 +144,15 @@ class GroupDrain {
     this.#status = status
   }
 
-  get obstacles(): Debt[] {
-    return this.#status.debts.filter(({ action }) => action === 'refuse')
+  get obstacles(): PendingItem[] {
+    return this.#status.pending.filter(({ action }) => action === 'refuse')
   }
 
   async begin(): Promise<void> {
-    const debts = await this.#owed(TOOL_STEPS)
-    this.#movedHere = debts.flatMap(({ kind, action }) => (action === 'move' ? kind : []))
-    this.#status.debts.push(...debts)
-    this.#atStart = totalsOf(this.#status.debts)
+    const pending = await this.#pending(TOOL_STEPS)
+    this.#movedHere = pending.flatMap(({ kind, action }) => (action === 'move' ? kind : []))
+    this.#status.pending.push(...pending)
+    this.#atStart = totalsOf(this.#status.pending)
   }
 
   /** Resolves when the drain is finished, refused or timed out. Rejects if it is cancelled. */
@@ -162,7 +162,7 @@ class GroupDrain {
     let changedMs = clock.monotonicMs()
     while (this.obstacles.length === 0) {
       const { state, version } = this.#status
-      const awaitsRoutes = state === 'drained' && clock.monotonicMs() < changedMs + routeWaitMs
+      const awaitsRoutes = state === 'read-only' && clock.monotonicMs() < changedMs + routeWaitMs
       this.#showProgress(awaitsRoutes)
       try {
         await this.#round(!awaitsRoutes)
@@ -186,51 +186,52 @@ class GroupDrain {
     const problems: string[] = []
     for (const step of due)
       await step.move?.(context, name, targets).catch(error => problems.push(reasonOf(error)))
-    const debts = await this.#owed(due)
-    const advances = mayAdvance && debts.length + problems.length === 0
+    const pending = await this.#pending(due)
+    const advances = mayAdvance && pending.length + problems.length === 0
     const fields = { version, advances, discard: this.#discard }
     const status = await callLeader(context, name, address =>
       caller.query(address, RequestCode.DRAIN_BROKER_GROUP, fields).catch(rethrow)
     )
-    status.debts.push(...debts)
+    status.pending.push(...pending)
     status.problems.push(...problems)
     this.#status = status
-    if (status.state !== 'empty' || status.debts.length + status.problems.length > 0) return
+    if (status.state !== 'drained' || status.pending.length + status.problems.length > 0) return
     // A timer may have fired between the two counts.
-    if (state !== 'empty') status.debts.push(...(await this.#owed(due)))
-    if (status.debts.length > 0) return
+    if (state !== 'drained') status.pending.push(...(await this.#pending(due)))
+    if (status.pending.length > 0) return
     // `removeBrokerGroup` reads the record there.
-    this.#isFinished = (await nameServers.membership()).records.get(name)?.state === 'empty'
-    if (!this.#isFinished && state === 'empty')
+    this.#isFinished = (await nameServers.membership()).records.get(name)?.state === 'drained'
+    if (!this.#isFinished && state === 'drained')
       status.problems.push('the name servers have not recorded the end of the drain')
   }
 
-  async #owed(steps: readonly ToolStep[]): Promise<Debt[]> {
+  async #pending(steps: readonly ToolStep[]): Promise<PendingItem[]> {
     const { targets } = this.#status
-    const debts: Debt[] = []
-    for (const step of steps) debts.push(...(await step.owed(this.#context, this.#name, targets)))
-    return debts.filter(({ count }) => count > 0)
+    const pending: PendingItem[] = []
+    for (const step of steps)
+      pending.push(...(await step.pending(this.#context, this.#name, targets)))
+    return pending.filter(({ count }) => count > 0)
   }
 
-  /** Names each debt and problem when it appears, and shows how much is done. */
+  /** Names each item and problem when it appears, and shows how much is done. */
   #showProgress(awaitsRoutes: boolean): void {
-    const { debts, problems } = this.#status
+    const { pending, problems } = this.#status
     const lines = new Map(problems.map(problem => [problem, `Retrying: ${problem}`]))
-    for (const debt of debts) {
-      const verb = debt.action === 'move' ? 'To move' : 'Waiting for'
-      lines.set(`${debt.kind} ${debt.subject}`, `${verb} ${debtText(debt)}`)
+    for (const item of pending) {
+      const verb = item.action === 'move' ? 'To move' : 'Waiting for'
+      lines.set(`${item.kind} ${item.subject}`, `${verb} ${itemText(item)}`)
     }
     for (const [key, line] of lines) if (!this.#shown.has(key)) this.#context.warn(line)
     this.#shown = new Set(lines.keys())
-    const left = debts.reduce((sum, { count }) => sum + count, 0)
+    const left = pending.reduce((sum, { count }) => sum + count, 0)
     const atStart = [...this.#atStart.values()].reduce((sum, count) => sum + count, 0)
     const text = awaitsRoutes ? "Waiting for producers' routes" : `Draining, ${left} left`
     this.#context.progress(text, Math.max(0, atStart - left), Math.max(atStart, left))
   }
 
   report() {
-    const { state, debts, problems, moved, history, isTiered, hasAuditEvents } = this.#status
-    const left = totalsOf(debts)
+    const { state, pending, problems, moved, history, isTiered, hasAuditEvents } = this.#status
+    const left = totalsOf(pending)
     for (const kind of this.#movedHere)
       moved.set(kind, Math.max(0, this.#atStart.get(kind)! - (left.get(kind) ?? 0)))
     const kinds = new Set([...this.#atStart.keys(), ...moved.keys(), ...left.keys()])
@@ -238,7 +239,7 @@ class GroupDrain {
       brokerName: this.#name,
       state,
       isFinished: this.#isFinished,
-      debts,
+      pending,
       problems,
       balance: [...kinds].map(kind => ({
         kind,

@@ -15,11 +15,11 @@ import {
 } from '../../client/parts.ts'
 import { getOrInsert } from '../../platform/index.ts'
 import {
-  type Debt,
   GATEWAY_GROUP,
   GatewayTopic,
   isDrainCopy,
   JMS_DURABLE_SPACE,
+  type PendingItem,
   RECEIVED_SPACE,
   RequestCode,
   SESSIONS_SPACE,
@@ -66,18 +66,18 @@ interface Range {
   readonly offsets: Map<number, Promise<number>>
 }
 
-interface Owed {
+interface Missed {
   count: number
   /** One of the clients. */
   clientId: string
 }
 
 /** The results of a run's searches by range, so that a long wait does not repeat them. */
-const searches = new WeakMap<CommandContext, Map<string, { query: string; owed: Owed }>>()
+const searches = new WeakMap<CommandContext, Map<string, { query: string; pending: Missed }>>()
 
 export const gatewayMessages: ToolStep = {
-  stage: 'fenced',
-  async owed(context, brokerName) {
+  stage: 'draining',
+  async pending(context, brokerName) {
     const count = new Count(context, brokerName)
     for (const topic of Object.values(GatewayTopic)) {
       const home = await findHome(context, topic, brokerName)
@@ -85,12 +85,12 @@ export const gatewayMessages: ToolStep = {
       const values = new GroupValues(context.admin.requester, home.brokerName, home.epoch)
       await (topic === GatewayTopic.MQTT ? count.mqtt(values) : count.jms(values))
     }
-    return [...count.debts.values()]
+    return [...count.pending.values()]
   }
 }
 
 class Count {
-  readonly debts = new Map<string, Debt>()
+  readonly pending = new Map<string, PendingItem>()
   readonly #context: CommandContext
   readonly #brokerName: string
   readonly #ranges = new Map<string, Promise<Range[]>>()
@@ -121,7 +121,12 @@ class Count {
     const own = new GroupValues(this.#context.admin.requester, this.#brokerName)
     for await (const page of own.pages(RECEIVED_SPACE))
       for (const clientId of (await home.versions(SESSIONS_SPACE, page)).keys())
-        this.#add('MQTT QoS 2 senders', '', 1, `the client ${clientId} owes a PUBREL: ${REMEDY}`)
+        this.#add(
+          'MQTT QoS 2 senders',
+          '',
+          1,
+          `the client ${clientId} has yet to send a PUBREL: ${REMEDY}`
+        )
   }
 
   /** Counts for subscriptions that have had no consumer since a queue appeared, and so no lag. */
@@ -150,11 +155,11 @@ class Count {
 
   #add(kind: string, subject: string, more: number, reason: string): void {
     const key = `${kind} ${subject}`
-    const count = (this.debts.get(key)?.count ?? 0) + more
-    if (more > 0) this.debts.set(key, { kind, subject, count, action: 'wait', reason })
+    const count = (this.pending.get(key)?.count ?? 0) + more
+    if (more > 0) this.pending.set(key, { kind, subject, count, action: 'wait', reason })
   }
 
-  #addMessages({ queue }: Range, { count, clientId }: Owed): void {
+  #addMessages({ queue }: Range, { count, clientId }: Missed): void {
     this.#add('MQTT messages', queue.topic, count, `some are for the client ${clientId}: ${REMEDY}`)
   }
 
@@ -191,19 +196,20 @@ class Count {
   }
 
   /** Counts the messages that match a reader's filter. Most offline sessions have missed none. */
-  async #search({ queue, key, start, end, readers }: Range): Promise<Owed> {
+  async #search({ queue, key, start, end, readers }: Range): Promise<Missed> {
     const { admin, platform } = this.#context
-    const known = searches.get(this.#context) ?? new Map<string, { query: string; owed: Owed }>()
+    const known =
+      searches.get(this.#context) ?? new Map<string, { query: string; pending: Missed }>()
     searches.set(this.#context, known)
     const query = JSON.stringify([start, end, ...readers])
-    if (known.get(key)?.query === query) return known.get(key)!.owed
+    if (known.get(key)?.query === query) return known.get(key)!.pending
     const filters = new LevelTree<{ offset: number; clientId: string }>()
     let first = end
     for (const [filter, reader] of readers) {
       filters.set(filter, reader)
       first = Math.min(first, reader.offset)
     }
-    const owed = { count: 0, clientId: '' }
+    const pending = { count: 0, clientId: '' }
     const subscription = tagSubscription(queue.topic, '*', 0)
     const options = {
       group: GATEWAY_GROUP,
@@ -221,18 +227,18 @@ class Count {
       if (nextOffset <= offset) throw new Error(`${key} cannot be read at offset ${offset}`)
       offset = nextOffset
       for (const message of messages) {
-        const untilMs = owedUntilMs(message)
+        const untilMs = pendingUntilMs(message)
         if (message.queueOffset >= end || untilMs < platform.clock.wallMs()) continue
         filters.matchTopic(mqttTopicOf(queue.topic, message.properties), reader => {
           if (reader.offset > message.queueOffset) return
-          owed.count += 1
-          owed.clientId = reader.clientId
+          pending.count += 1
+          pending.clientId = reader.clientId
           mayExpire ||= Number.isFinite(untilMs)
         })
       }
     }
-    if (!mayExpire) known.set(key, { query, owed })
-    return owed
+    if (!mayExpire) known.set(key, { query, pending })
+    return pending
   }
 
   #offsetAt({ queue, offsets }: Range, sinceMs: number): Promise<number> {
@@ -292,7 +298,7 @@ class Count {
 }
 
 /** Returns the wall-clock time until which offline sessions get the message, ms. */
-function owedUntilMs({ topic, properties, bornTimestamp }: ReceivedMessage): number {
+function pendingUntilMs({ topic, properties, bornTimestamp }: ReceivedMessage): number {
   if (properties.get('qosLevel') === '0' || isDrainCopy(topic, bornTimestamp, properties)) return 0
   return (
     bornTimestamp + 1_000 * Number(properties.get('mqttExpirySeconds') ?? Number.POSITIVE_INFINITY)

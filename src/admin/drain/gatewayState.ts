@@ -8,10 +8,10 @@ import {
   spreadOf
 } from '../../client/parts.ts'
 import {
-  type Debt,
   GatewayTopic,
   HEARTBEATS_SPACE,
   JMS_DURABLE_SPACE,
+  type PendingItem,
   RETAINED_SPACES,
   RequestCode,
   retainedSpace,
@@ -101,8 +101,8 @@ async function isRecorded(
 /** Moves the sessions and subscriptions, if the group is their home. */
 export const gatewayHomes: ToolStep = {
   stage: 'writable',
-  async owed(context, brokerName) {
-    const debts: Debt[] = []
+  async pending(context, brokerName) {
+    const pending: PendingItem[] = []
     for (const { topic: subject, space, kind } of PROTOCOLS) {
       const home = await findHome(context, subject, brokerName)
       if (home === null) continue
@@ -112,15 +112,15 @@ export const gatewayHomes: ToolStep = {
         ? await heartbeatsAt(values)
         : [])
         if (isAlive && unread === undefined)
-          debts.push({ kind: 'MQTT gateways', subject: name, count: 1, action: 'refuse', reason })
+          pending.push({ kind: 'MQTT gateways', subject: name, count: 1, action: 'refuse', reason })
       const isHome = home.brokerName === brokerName || home.successor === brokerName
       if (!isHome && !(await isRecorded(context, subject, brokerName))) continue
       let count = 0
       if (isHome) for await (const page of values.pages(space)) count += page.length
-      const debt = { subject, action: 'move', reason: '' } as const
-      debts.push({ ...debt, kind: 'gateway homes', count: 1 }, { ...debt, kind, count })
+      const item = { subject, action: 'move', reason: '' } as const
+      pending.push({ ...item, kind: 'gateway homes', count: 1 }, { ...item, kind, count })
     }
-    return debts
+    return pending
   },
   async move(context, brokerName, targets) {
     const { topics } = context.admin
@@ -204,14 +204,14 @@ async function topicsToCopy(context: CommandContext, brokerName: string): Promis
 }
 
 export const retainedMessages: ToolStep = {
-  stage: 'fenced',
-  async owed(context, brokerName, targets) {
-    const debts: Debt[] = []
+  stage: 'draining',
+  async pending(context, brokerName, targets) {
+    const pending: PendingItem[] = []
     for (const subject of await topicsToCopy(context, brokerName)) {
       const count = await uncopied(context, brokerName, targets, subject, false)
-      debts.push({ kind: 'retained messages', subject, count, action: 'move', reason: '' })
+      pending.push({ kind: 'retained messages', subject, count, action: 'move', reason: '' })
     }
-    return debts
+    return pending
   },
   async move(context, brokerName, targets) {
     for (const topic of await topicsToCopy(context, brokerName)) {

@@ -1,5 +1,5 @@
 /** The drain's steps for static topics. Their messages stay until they are consumed. */
-import { type Debt, RequestCode, type Segment } from '../../protocol/index.ts'
+import { type PendingItem, RequestCode, type Segment } from '../../protocol/index.ts'
 import type { CommandContext } from '../cli/command.ts'
 import { callLeader } from '../cluster/leaders.ts'
 import { configsOf, leaveStaticTopic } from '../topics/staticTopicCommands.ts'
@@ -11,49 +11,50 @@ import type { ToolStep } from './pending.ts'
 /** Remaps the queues that the group leads. */
 export const staticQueues: ToolStep = {
   stage: 'writable',
-  owed: (context, name) => debtsOf(context, name, 'queues of static topics', all => all.slice(-1)),
+  pending: (context, name) =>
+    pendingOf(context, name, 'queues of static topics', all => all.slice(-1)),
   async move(context, name, targets) {
-    for (const { subject } of await staticQueues.owed(context, name, targets))
+    for (const { subject } of await staticQueues.pending(context, name, targets))
       for await (const _ of leaveStaticTopic(context, subject, name, { targets, drops: false }));
   }
 }
 
-/** Removes the group's segments from the queues, once it owes nothing else. */
+/** Removes the group's segments from the queues, once nothing else is pending. */
 export const staticSegments: ToolStep = {
-  stage: 'fenced',
-  owed: (context, name) => debtsOf(context, name, 'segments of static topics', all => all),
+  stage: 'draining',
+  pending: (context, name) => pendingOf(context, name, 'segments of static topics', all => all),
   async move(context, name, targets) {
-    const owed = await staticSegments.owed(context, name, targets)
-    if (owed.length === 0) return
-    const { debts, problems } = await callLeader(context, name, address =>
+    const segments = await staticSegments.pending(context, name, targets)
+    if (segments.length === 0) return
+    const { pending, problems } = await callLeader(context, name, address =>
       context.admin.caller.query(address, RequestCode.GET_DRAIN_STATUS)
     )
-    if (debts.length + problems.length > 0) return
+    if (pending.length + problems.length > 0) return
     for (const step of [retainedMessages, gatewayMessages])
-      if ((await step.owed(context, name, targets)).some(({ count }) => count > 0)) return
-    for (const { subject } of owed)
+      if ((await step.pending(context, name, targets)).some(({ count }) => count > 0)) return
+    for (const { subject } of segments)
       for await (const _ of leaveStaticTopic(context, subject, name, { targets, drops: true }));
   }
 }
 
 /** Counts the group's segments among the selected ones. An interrupted change counts as one. */
-async function debtsOf(
+async function pendingOf(
   context: CommandContext,
   name: string,
   kind: string,
   select: (segments: readonly Segment[]) => readonly Segment[]
-): Promise<Debt[]> {
+): Promise<PendingItem[]> {
   const { topicQueueMappingDetailMap: mappings } = await callLeader(context, name, address =>
     context.admin.caller.query(address, RequestCode.GET_ALL_TOPIC_CONFIG)
   )
-  const debts: Debt[] = []
+  const pending: PendingItem[] = []
   for (const subject of mappings?.keys() ?? []) {
     const configs = await configsOf(context, subject, callLeader)
     const own = [...leadingSegments(configs).values()]
       .flatMap(select)
       .filter(({ bname }) => bname === name)
     const count = own.length || Number(!isConsistent(configs))
-    if (count > 0) debts.push({ kind, subject, count, action: 'move', reason: '' })
+    if (count > 0) pending.push({ kind, subject, count, action: 'move', reason: '' })
   }
-  return debts
+  return pending
 }

@@ -58,8 +58,8 @@ const brokerGroup = z.object({
   featureLevel: z.int().nullable().describe('null if the group reports none'),
   availableFeatureLevel: z.int().nullable().describe('a higher one that can be confirmed now'),
   hasNoSpareVoter: z.boolean().describe('whether the loss of one more voter stops the group'),
-  isDrained: z.boolean().describe('whether wipeWritePerm has made it read-only in the routes'),
-  drain: drainResponse.nullable().describe('null unless it is drained'),
+  isReadOnly: z.boolean().describe('whether wipeWritePerm has made it read-only in the routes'),
+  drain: drainResponse.nullable().describe('null unless it is read-only'),
   members: z.array(member).describe('empty if the group is missing: no name server lists it')
 })
 export type BrokerGroup = z.output<typeof brokerGroup>
@@ -77,7 +77,7 @@ export async function loadCluster(source: ClusterSource): Promise<Cluster> {
       groupOf(source, broker),
       loadDrain(source, broker.brokerName, records.get(broker.brokerName)?.state)
     ])
-    return { ...group, isDrained: drain !== null, drain }
+    return { ...group, isReadOnly: drain !== null, drain }
   })
   return { groups: await Promise.all(groups), proxies: await loadProxies(source) }
 }
@@ -89,7 +89,7 @@ interface QueriedMember extends Member {
 async function groupOf(
   source: ClusterSource,
   broker: BrokerData
-): Promise<Omit<BrokerGroup, 'isDrained' | 'drain'>> {
+): Promise<Omit<BrokerGroup, 'isReadOnly' | 'drain'>> {
   const queried = await Promise.all(
     [...broker.addresses].map(([brokerId, address]) => queryMember(source, brokerId, address))
   )

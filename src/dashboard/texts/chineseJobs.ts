@@ -14,7 +14,7 @@ export const CHINESE_JOBS = {
     '排空第 1 步（共 3 步）：生产者切换到其他 Broker 组。',
   'Drain, step 2 of 3: the group rejects sends, and moves its remaining data.':
     '排空第 2 步（共 3 步）：该组拒绝发送，并迁移剩余数据。',
-  'Drain, step 3 of 3: the group is empty. Stop it, and run mqadmin removeBrokerGroup -b {0}.':
+  'Drain, step 3 of 3: the group is drained. Stop it, and run mqadmin removeBrokerGroup -b {0}.':
     '排空第 3 步（共 3 步）：该组已排空。请停止它，然后运行 mqadmin removeBrokerGroup -b {0}。',
   'The drain advances only while mqadmin drainBrokerGroup -b {0} runs. That command also counts static topics and the state of gateways.':
     '只有 mqadmin drainBrokerGroup -b {0} 运行时，排空才会推进。该命令还会统计静态主题和网关状态。',

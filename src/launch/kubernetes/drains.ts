@@ -49,13 +49,13 @@ export async function cancelDrains(hook: Hook, groups: readonly RunningGroup[]):
     // Until the group has joined again, the name servers still record it as removed.
     const state = records.get(group.brokerName)?.state
     if (mark !== undefined) await annotate(hook, name, 'begun')
-    if (mark !== undefined || state === 'empty' || state === 'removed')
+    if (mark !== undefined || state === 'drained' || state === 'removed')
       await mqadmin(hook, 'addWritePerm', '-b', group.brokerName)
     await annotate(hook, name, 'none')
   }
 }
 
-/** Rejects if the group refuses, or still owes something after `timeoutSeconds`. */
+/** Rejects if the group refuses, or is not drained after `timeoutSeconds`. */
 export async function drain(hook: Hook, { name, brokerName }: RunningGroup): Promise<void> {
   await annotate(hook, name, 'begun')
   await mqadmin(
@@ -82,7 +82,7 @@ export async function removeStopped(hook: Hook, cluster: string): Promise<void> 
   for (const [name, record] of records)
     if (
       record.cluster === cluster &&
-      record.state === 'empty' &&
+      record.state === 'drained' &&
       brokers.get(name)?.addresses.size === 0
     )
       await mqadmin(hook, 'removeBrokerGroup', '-b', name)

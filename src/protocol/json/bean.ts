@@ -28,15 +28,22 @@ export interface Bean<T> extends JsonCodec<T> {
   decode(body: Buffer | string | null): T
 }
 
-export function bean<F extends FieldCodecs>(name: string, codecs: F): Bean<BeanOf<F>> {
+/** `wireNames` has the keys in JSON of those fields that are spelled otherwise there. */
+export function bean<F extends FieldCodecs>(
+  name: string,
+  codecs: F,
+  wireNames: Readonly<Record<string, string>> = {}
+): Bean<BeanOf<F>> {
   type T = BeanOf<F>
-  const keys = Object.keys(codecs).sort(compareText)
+  const keyOf = (field: string): string => wireNames[field] ?? field
+  const names = Object.keys(codecs).sort((a, b) => compareText(keyOf(a), keyOf(b)))
+  const keys = names.map(keyOf)
   const prefixes = keys.map(key => `${JSON.stringify(key)}:`)
   const write = (value: T): string => {
     const fields = value as Record<string, unknown>
     let body = ''
     for (let i = 0; i < keys.length; i++) {
-      const written = codecs[keys[i]!]!.write(fields[keys[i]!])
+      const written = codecs[names[i]!]!.write(fields[names[i]!])
       if (written !== undefined) body += `${body === '' ? '' : ','}${prefixes[i]}${written}`
     }
     return `{${body}}`
@@ -46,9 +53,10 @@ export function bean<F extends FieldCodecs>(name: string, codecs: F): Bean<BeanO
     const value = keys.every(key => input[key] !== undefined)
       ? input
       : withCanonicalKeys(keys, input)
-    for (const key of keys) {
-      const field = codecs[key]!.read(value[key], path && `${path}.${key}`)
-      if (field !== undefined) result[key] = field
+    for (let i = 0; i < keys.length; i++) {
+      const key = keys[i]!
+      const field = codecs[names[i]!]!.read(value[key], path && `${path}.${key}`)
+      if (field !== undefined) result[names[i]!] = field
     }
     return result as T
   }

@@ -5,8 +5,8 @@ import {
   type GroupRecord,
   type GroupState,
   groupRecordText,
-  isDrained,
   isFenced,
+  isReadOnly,
   KVTable,
   nextGroupRecord,
   parseGroupRecord,
@@ -80,9 +80,9 @@ export function clusterGroups(broker: ClusterContext, onListed: OnListed = () =>
         members.map(([name]) => [{ broker_name: name }, Number(missing.includes(name))])
       )
       families.gauge(
-        'ledgermq_broker_group_drained',
+        'ledgermq_broker_group_read_only',
         '1 for a broker group of the cluster after wipeWritePerm, else 0; from the leaders',
-        members.map(([name, { state }]) => [{ broker_name: name }, Number(isDrained(state))])
+        members.map(([name, { state }]) => [{ broker_name: name }, Number(isReadOnly(state))])
       )
     }
   }

@@ -5,7 +5,7 @@ import {
   encodeRegistration,
   type FieldsOf,
   type GroupRecord,
-  isDrained,
+  isReadOnly,
   mappingInfoOf,
   NO_REPEATS,
   OTHER_QUEUES,
@@ -361,7 +361,7 @@ export class RegistrationRequests {
     const permission = this.#permission
     const isFull = (permission & TopicPerm.read) !== 0 && (permission & TopicPerm.write) !== 0
     const allowed = isFull ? perm : perm & permission
-    return isDrained(this.#record?.state) ? allowed & ~TopicPerm.write : allowed
+    return isReadOnly(this.#record?.state) ? allowed & ~TopicPerm.write : allowed
   }
 
   /** Returns a topic as JSON. Changed settings are a new object, so each is encoded once. */

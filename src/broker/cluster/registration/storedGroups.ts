@@ -1,9 +1,20 @@
-import { compareText, type GroupRecord } from '../../../protocol/index.ts'
-import { FLAG_VALUES, jsonValues, type Store, ValueMap } from '../../../store/index.ts'
+import {
+  compareText,
+  decodeGroupState,
+  encodeGroupState,
+  type GroupRecord
+} from '../../../protocol/index.ts'
+import { FLAG_VALUES, type Store, ValueMap } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 
 /** The records of broker groups in this group's log, by broker name. */
-export const STORED_GROUPS = new ValueMap('brokerGroups', jsonValues<GroupRecord>())
+export const STORED_GROUPS = new ValueMap<GroupRecord>('brokerGroups', {
+  encode: record => JSON.stringify({ ...record, state: encodeGroupState(record.state) }),
+  decode(text) {
+    const record = JSON.parse(text) as GroupRecord
+    return { ...record, state: decodeGroupState(record.state) ?? record.state }
+  }
+})
 
 /** Has the key '' while the group is new, and has not compared itself with its cluster yet. */
 export const JOINING = new ValueMap('metadataJoining', FLAG_VALUES)

@@ -1,5 +1,5 @@
 import {
-  isDrained,
+  isReadOnly,
   RequestCode,
   ResponseCode,
   requestOf,
@@ -32,7 +32,7 @@ async function adoptAll(broker: AdminContext, term: LeaderTerm): Promise<void> {
   for (const topic of [...ADDED_TOPICS.keys(tables)]) {
     // A drain hands its consumer groups over by itself.
     const hosts = [...otherPlacements(broker, topic).keys()].filter(
-      name => !isDrained(STORED_GROUPS.get(tables, name)?.state)
+      name => !isReadOnly(STORED_GROUPS.get(tables, name)?.state)
     )
     for (const name of hosts) {
       if (hosts.some(each => failed.has(each))) break

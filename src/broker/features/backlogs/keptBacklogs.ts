@@ -46,10 +46,10 @@ function subscriptionsOf({ store, consumers, topics }: AdminContext): Map<string
   for (const key of preSubscriptions(store)) add(...(key.split('@') as [string, string]))
   for (const group of consumers.groups()) {
     // A pull consumer that starts at the end commits nothing until it has received a message.
-    const isOwed =
+    const hasBacklog =
       group.consumeType === 'CONSUME_PASSIVELY' ||
       group.consumeFromWhere === 'CONSUME_FROM_FIRST_OFFSET'
-    if (group.messageModel === 'CLUSTERING' && isOwed)
+    if (group.messageModel === 'CLUSTERING' && hasBacklog)
       for (const topic of group.subscriptions.keys()) add(topic, group.name)
   }
   return groups

@@ -1,4 +1,4 @@
-import { isDrained, keepsOrder, type TopicKind, type TopicType } from '../../../protocol/index.ts'
+import { isReadOnly, keepsOrder, type TopicKind, type TopicType } from '../../../protocol/index.ts'
 import { jsonValues, NUMBER_VALUES, type TopicSettings, ValueMap } from '../../../store/index.ts'
 import { otherGroups, STORED_GROUPS } from '../../cluster/registration/storedGroups.ts'
 import type { CoreContext } from '../../core/context.ts'
@@ -43,12 +43,12 @@ export function otherPlacements(broker: Needs, topic: string): Map<string, Place
   return found
 }
 
-/** Returns whether the topic is ordinary and unordered at another group that is not drained. */
+/** Returns whether the topic is ordinary and unordered at another group that is not read-only. */
 export function isWritableElsewhere(broker: Needs, topic: string): boolean {
   return [...otherPlacements(broker, topic)].some(
     ([name, { kind, queues }]) =>
       (kind ?? queues) === undefined &&
-      !isDrained(STORED_GROUPS.get(broker.store.tables, name)?.state)
+      !isReadOnly(STORED_GROUPS.get(broker.store.tables, name)?.state)
   )
 }
 

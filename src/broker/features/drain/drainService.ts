@@ -1,12 +1,12 @@
 import { AUDIT_STREAMS } from '../../../access/index.ts'
 import { Mutex, pushTo, reasonOf } from '../../../platform/index.ts'
 import {
-  type Debt,
   type DrainStatus,
   groupRecordText,
   isFenced,
   isGroupTopic,
   needsKeeping,
+  type PendingItem,
   RequestCode,
   type RequestOf,
   ResponseCode,
@@ -32,25 +32,25 @@ import { DISCARDED, MOVED, Round } from './round.ts'
 import type { DrainStep } from './step.ts'
 import { TOPICS } from './topics/topicsStep.ts'
 
-/** Interval at which an empty group counts again if its log has grown, ms. */
+/** Interval at which a drained group counts again if its log has grown, ms. */
 const RECOUNT_MS = 5_000
-/** Maximum number of subjects that a status names for one kind of debt, and for the history. */
+/** Maximum number of subjects that a status names for one kind of item, and for the history. */
 const SUBJECTS_MAX = 20
 
-/** The version of a record that revokes `empty`, until another group has it. */
+/** The version of a record that revokes `drained`, until another group has it. */
 const UNPUBLISHED = new ValueMap('drainUnpublished', NUMBER_VALUES)
 
 interface Count {
-  readonly debts: Debt[]
+  readonly pending: PendingItem[]
   readonly problems: string[]
 }
 
 /**
  * Runs the rounds of `mqadmin drainBrokerGroup`, and advances the group's record:
  *
- *   active ──▶ drained ──▶ fenced ◀──▶ empty
+ *   active ──▶ read-only ──▶ draining ◀──▶ drained
  *
- * The first two changes need the `writable` steps to have no debts, the last one all steps.
+ * The first two changes need the `writable` steps to have nothing pending, the last one all steps.
  */
 export class DrainService implements Feature<AdminContext> {
   readonly admission: readonly AdmissionRule[] = [
@@ -58,13 +58,13 @@ export class DrainService implements Feature<AdminContext> {
       action: 'rejectSends',
       reason: FENCED.remark,
       applies: () => this.#isFenced,
-      rejection: topic => (this.#isEmpty || !isGroupTopic(topic) ? FENCED : null)
+      rejection: topic => (this.#isDrained || !isGroupTopic(topic) ? FENCED : null)
     }
   ]
   /** Whether new messages are rejected. The leader copies it from the log. */
   #isFenced: boolean = false
   /** Whether the drain is finished. Retries are rejected too: the group may stop at any time. */
-  #isEmpty: boolean = false
+  #isDrained: boolean = false
   readonly #broker: AdminContext
   readonly #cluster: DrainStep
   readonly #queued: QueuedStep
@@ -124,7 +124,7 @@ export class DrainService implements Feature<AdminContext> {
     }
   }
 
-  /** Makes an empty group count again before it confirms a write, such as an offset reset. */
+  /** Makes a drained group count again before it confirms a write, such as an offset reset. */
   around(handler: Handler): Handler {
     if (handler.receiver !== 'leader' || handler.effect !== 'writes') return handler
     const handleFenced: Handler['handle'] = async (request, caller, broker) => {
@@ -145,10 +145,10 @@ export class DrainService implements Feature<AdminContext> {
     }
   }
 
-  /** Whether the other groups may take this one for empty, although it has debts again. */
+  /** Whether the other groups may take this one for drained, although something is pending again. */
   get #isUnpublished(): boolean {
     const { state, version } = ownRecord(this.#broker)
-    return state === 'fenced' && UNPUBLISHED.get(this.#broker.store.tables, '') === version
+    return state === 'draining' && UNPUBLISHED.get(this.#broker.store.tables, '') === version
   }
 
   /** Follows the record. Only a term that has seen the fence pays for a listener. */
@@ -158,7 +158,7 @@ export class DrainService implements Feature<AdminContext> {
       this.#isFenced = !this.#isFenced
       this.#broker.admission.update()
     }
-    this.#isEmpty = state === 'empty' || this.#isUnpublished
+    this.#isDrained = state === 'drained' || this.#isUnpublished
     if (!this.#isFenced || this.#watched === term || !term.isActive) return
     this.#watched = term
     term.onApplied({ kinds: ['arrivals', 'values'] }, ({ arrivals, tables }) => {
@@ -178,7 +178,7 @@ export class DrainService implements Feature<AdminContext> {
     await this.#recount(term)
     const round = new Round(this.#broker, term, discard)
     const count = await this.#count(round, [this.#cluster])
-    const mayMove = round.version === version && round.state !== 'empty' && isSettled(count)
+    const mayMove = round.version === version && round.state !== 'drained' && isSettled(count)
     const due = this.#steps.filter(({ stage }) => round.isFenced || stage === 'writable')
     if (mayMove && !round.isFenced) await this.#clearCancelled(term)
     else if (mayMove && discard !== undefined)
@@ -194,7 +194,7 @@ export class DrainService implements Feature<AdminContext> {
     const later = this.#steps.filter(step => !due.includes(step))
     await this.#count(round, later, count)
     await this.#recount(term)
-    if (ownRecord(this.#broker).state === 'empty')
+    if (ownRecord(this.#broker).state === 'drained')
       await this.#publish(round).catch(() => count.problems.push('no other group responds'))
     return this.#status(round, count)
   }
@@ -203,8 +203,8 @@ export class DrainService implements Feature<AdminContext> {
     const { term, state, version } = round
     await term.barrier(CLUSTER)
     // Steps count one after the other, and miss a message that passes from one to another.
-    if (state === 'fenced' && arrivals !== this.#arrivals) return
-    const next = state === 'active' ? 'drained' : state === 'drained' ? 'fenced' : 'empty'
+    if (state === 'draining' && arrivals !== this.#arrivals) return
+    const next = state === 'active' ? 'read-only' : state === 'read-only' ? 'draining' : 'drained'
     // At least one of two groups that leave at once sees the other, so a writable one remains.
     this.#isLeaving = true
     try {
@@ -223,22 +223,22 @@ export class DrainService implements Feature<AdminContext> {
       for (const key of [...values.keys(tables)]) await term.execute(values.put(key, null), CLUSTER)
   }
 
-  /** Revokes `empty` if the group has debts again. */
+  /** Revokes `drained` if something is pending again. */
   async #recount(term: LeaderTerm): Promise<void> {
     const broker = this.#broker
-    if (ownRecord(broker).state !== 'empty') return
+    if (ownRecord(broker).state !== 'drained') return
     await this.#recounts.run(async () => {
       await broker.store.offsets.awaitApplied()
       const round = new Round(broker, term)
       const { endPosition } = broker.store.lookups
-      if (round.state !== 'empty' || endPosition === this.#countedPosition) return
+      if (round.state !== 'drained' || endPosition === this.#countedPosition) return
       const count = await this.#count(round, this.#steps)
       if (isSettled(count)) this.#countedPosition = endPosition
-      if (count.debts.length === 0) return
-      const { kind, subject } = count.debts[0]!
+      if (count.pending.length === 0) return
+      const { kind, subject } = count.pending[0]!
       broker.logger.warn('LMQ3660: The drain is no longer finished', { kind, subject })
       await term.execute(UNPUBLISHED.put('', round.version + 1), CLUSTER)
-      await advanceGroup(term, round.version, 'fenced')
+      await advanceGroup(term, round.version, 'draining')
       await this.#publish(round).catch(() => {})
     })
   }
@@ -258,11 +258,11 @@ export class DrainService implements Feature<AdminContext> {
   async #count(
     round: Round,
     steps: readonly DrainStep[],
-    into: Count = { debts: [], problems: [] }
+    into: Count = { pending: [], problems: [] }
   ): Promise<Count> {
     for (const step of steps)
       try {
-        for (const debt of await step.owed(round)) if (debt.count > 0) into.debts.push(debt)
+        for (const item of await step.pending(round)) if (item.count > 0) into.pending.push(item)
       } catch (error) {
         into.problems.push(reasonOf(error))
       }
@@ -270,11 +270,11 @@ export class DrainService implements Feature<AdminContext> {
     return into
   }
 
-  #status({ targets }: Round, { debts, problems }: Count): DrainStatus {
+  #status({ targets }: Round, { pending, problems }: Count): DrainStatus {
     const { tables } = this.#broker.store
     const { state, version } = ownRecord(this.#broker)
     const ending = new Map(this.#queued.history())
-    for (const { kind, subject, count, action } of debts)
+    for (const { kind, subject, count, action } of pending)
       if (action === 'move' && kind !== TOPICS && ending.has(subject))
         ending.set(subject, Math.max(0, ending.get(subject)! - count))
     const history = [...ending].sort((a, b) => b[1] - a[1])
@@ -284,7 +284,7 @@ export class DrainService implements Feature<AdminContext> {
       state,
       version,
       targets: [...targets],
-      debts: largest(debts),
+      pending: largest(pending),
       problems: [...new Set(problems)],
       moved: new Map(MOVED.entries(tables)),
       history: new Map(history.filter(([, count]) => count > 0)),
@@ -294,18 +294,18 @@ export class DrainService implements Feature<AdminContext> {
   }
 }
 
-function isSettled({ debts, problems }: Count): boolean {
-  return debts.length + problems.length === 0
+function isSettled({ pending, problems }: Count): boolean {
+  return pending.length + problems.length === 0
 }
 
-/** Returns the largest debts of each kind and action, and the sum of the others. */
-function largest(debts: readonly Debt[]): Debt[] {
-  const byKind = new Map<string, Debt[]>()
-  for (const debt of debts) pushTo(byKind, `${debt.action} ${debt.kind}`, debt)
+/** Returns the largest items of each kind and action, and the sum of the others. */
+function largest(pending: readonly PendingItem[]): PendingItem[] {
+  const byKind = new Map<string, PendingItem[]>()
+  for (const item of pending) pushTo(byKind, `${item.action} ${item.kind}`, item)
   return [...byKind.values()].flatMap(all => {
     const rest = all.sort((a, b) => b.count - a.count).splice(SUBJECTS_MAX)
     if (rest.length === 0) return all
-    const count = rest.reduce((sum, debt) => sum + debt.count, 0)
+    const count = rest.reduce((sum, item) => sum + item.count, 0)
     return [...all, { ...rest[0]!, subject: `(${rest.length} more)`, count, reason: '' }]
   })
 }

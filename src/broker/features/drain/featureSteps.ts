@@ -16,12 +16,12 @@ const JOBS = 'recurring jobs'
 /** Returns the step that waits for deduplication keys. Their hashes name no group to move to. */
 export function deduplicationStep(store: Store): DrainStep {
   return {
-    stage: 'fenced',
-    async owed(drain) {
+    stage: 'draining',
+    async pending(drain) {
       const ends = holdsOf(store.tables).map(hold => (hold.isForKeys ? hold.untilMs : 0))
       const seconds = Math.ceil((Math.max(0, ...ends) - store.raft.timeMs()) / 1_000)
       // A send that the fence rejects writes a hold too.
-      if (seconds <= 0 || drain.state === 'empty' || drain.discards('keys')) return []
+      if (seconds <= 0 || drain.state === 'drained' || drain.discards('keys')) return []
       const reason = `clients look up its keys for another ${seconds} s: wait, or use --discard keys`
       return [{ kind: 'deduplication windows', subject: '', count: 1, action: 'wait', reason }]
     }
@@ -31,8 +31,8 @@ export function deduplicationStep(store: Store): DrainStep {
 /** Returns the step that waits for transactions. A producer ends one by its position in this log. */
 export function transactionsStep(store: Store): DrainStep {
   return {
-    stage: 'fenced',
-    async owed() {
+    stage: 'draining',
+    async pending() {
       const count = store.tables.transactions.size
       const reason = 'a producer of their group must commit them or roll them back'
       return [{ kind: 'open transactions', subject: '', count, action: 'wait', reason }]
@@ -43,8 +43,8 @@ export function transactionsStep(store: Store): DrainStep {
 /** Returns the step that moves recurring jobs with their next tick. */
 export function recurringJobsStep(store: Store): DrainStep {
   return {
-    stage: 'fenced',
-    async owed() {
+    stage: 'draining',
+    async pending() {
       return [
         { kind: JOBS, subject: '', count: jobCount(store.tables), action: 'move', reason: '' }
       ]

@@ -1,4 +1,4 @@
-import { type Debt, liteTopicOf } from '../../../protocol/index.ts'
+import { liteTopicOf, type PendingItem } from '../../../protocol/index.ts'
 import type { AdminContext } from '../../admin/context.ts'
 import type { Yielder } from '../../core/largeResponses.ts'
 import { storedMessages } from '../../core/storedMessages.ts'
@@ -8,7 +8,7 @@ import type { Drain } from './step.ts'
 const ALL = '%LMQ%*'
 
 /** Counts the messages in light message queues. Lite topics count with their parent. */
-export class LightDebts {
+export class LightBacklogs {
   readonly #broker: AdminContext
   /** Describes the unread queues when all their messages were found to have copies. */
   #verified = ''
@@ -18,12 +18,16 @@ export class LightDebts {
   }
 
   /** `copied` are the topics whose messages another group has dispatched again. */
-  async owed(drain: Drain, copied: ReadonlySet<string>, yielder: Yielder): Promise<Debt[]> {
+  async pending(
+    drain: Drain,
+    copied: ReadonlySet<string>,
+    yielder: Yielder
+  ): Promise<PendingItem[]> {
     const { tables, queues } = this.#broker.store
-    const debts = new Map<string, Debt>()
+    const pending = new Map<string, PendingItem>()
     const add = (subject: string, more: number, reason: string): void => {
-      const count = more + (debts.get(subject)?.count ?? 0)
-      if (more > 0) debts.set(subject, { kind: 'lag', subject, count, action: 'wait', reason })
+      const count = more + (pending.get(subject)?.count ?? 0)
+      if (more > 0) pending.set(subject, { kind: 'lag', subject, count, action: 'wait', reason })
     }
     let ends = 0
     for await (const [topic, groups] of this.#queues(yielder)) {
@@ -39,12 +43,12 @@ export class LightDebts {
       add(ALL, queues.count(topic, 0, queues.minOffset(topic, 0)), reason)
     }
     const unread = `${ends} ${[...copied]}`
-    const mayHaveCopies = debts.has(ALL) && copied.size > 0
+    const mayHaveCopies = pending.has(ALL) && copied.size > 0
     if (mayHaveCopies && (unread === this.#verified || (await this.#haveCopies(copied, yielder)))) {
       this.#verified = unread
-      debts.delete(ALL)
+      pending.delete(ALL)
     }
-    return [...debts.values()]
+    return [...pending.values()]
   }
 
   /** Reads the queues without a group, because only their messages name their topics. */

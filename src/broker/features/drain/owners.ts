@@ -20,7 +20,7 @@ export function movedOwners(broker: AdminContext): DrainStep & Feature<AdminCont
   }
   return {
     stage: 'writable',
-    owed: async () => [],
+    pending: async () => [],
     move,
     handlers: () => ({
       async ADOPT_OWNERS(request, _caller, { term, quotas }) {

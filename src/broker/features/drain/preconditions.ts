@@ -1,6 +1,6 @@
 import { reasonOf } from '../../../platform/index.ts'
 import {
-  type Debt,
+  type PendingItem,
   PRECONDITIONS,
   RequestCode,
   ResponseCode,
@@ -15,13 +15,13 @@ import type { DrainStep } from './step.ts'
 export function clusterStep(broker: AdminContext): DrainStep {
   return {
     stage: 'writable',
-    async owed({ state, targets }) {
-      if (state === 'empty') return []
+    async pending({ state, targets }) {
+      if (state === 'drained') return []
       if (targets.length === 0)
         return [unmet('', 'refuse', 'this is the last writable group of its cluster')]
-      if (state === 'fenced') return []
+      if (state === 'draining') return []
       const draining = [...recordedGroups(broker)]
-        .filter(([, record]) => record.state === 'fenced')
+        .filter(([, record]) => record.state === 'draining')
         .map(([name]) => unmet(name, 'refuse', 'finish its drain first, or use addWritePerm'))
       return draining.concat(...(await Promise.all(targets.map(name => probe(broker, name)))))
     }
@@ -30,9 +30,9 @@ export function clusterStep(broker: AdminContext): DrainStep {
 
 /** Waits until a remaining group has all users, settings and other cluster metadata. */
 export const metadataStep: DrainStep = {
-  stage: 'fenced',
-  async owed({ term, state, targets }) {
-    if (state === 'empty' || targets.length === 0) return []
+  stage: 'draining',
+  async pending({ term, state, targets }) {
+    if (state === 'drained' || targets.length === 0) return []
     const others = (await syncMetadata(term)).groups.filter(each =>
       targets.includes(each.brokerName)
     )
@@ -42,7 +42,7 @@ export const metadataStep: DrainStep = {
   }
 }
 
-async function probe({ otherGroups }: AdminContext, name: string): Promise<Debt[]> {
+async function probe({ otherGroups }: AdminContext, name: string): Promise<PendingItem[]> {
   const command = requestOf(RequestCode.EXCHANGE_TOPIC_READERS, {}, { groups: new Map() })
   try {
     const { code, remark } = (await otherGroups.invoke(name, command, { signs: true }))!
@@ -56,6 +56,6 @@ async function probe({ otherGroups }: AdminContext, name: string): Promise<Debt[
   }
 }
 
-function unmet(subject: string, action: Debt['action'], reason: string): Debt {
+function unmet(subject: string, action: PendingItem['action'], reason: string): PendingItem {
   return { kind: PRECONDITIONS, subject, count: 1, action, reason }
 }

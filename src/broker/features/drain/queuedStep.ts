@@ -1,12 +1,12 @@
 import { reasonOf } from '../../../platform/index.ts'
 import {
-  type Debt,
   DLQ_PREFIX,
   isGatewayTopic,
   isHoldingTopic,
   isOfTool,
   keepsOrder,
   markDrainCopy,
+  type PendingItem,
   PRECONDITIONS,
   RETRY_PREFIX,
   resolverOf,
@@ -26,7 +26,7 @@ import type { AdminContext } from '../../admin/context.ts'
 import { Yielder } from '../../core/largeResponses.ts'
 import { storedMessages } from '../../core/storedMessages.ts'
 import { firstUnfiltered, isBroadcasting, type Readers, readersOf } from '../backlogs/readers.ts'
-import { LightDebts } from './lightBacklogs.ts'
+import { LightBacklogs } from './lightBacklogs.ts'
 import { copyToDestinations, isCreatedOnDemand } from './movedMessages.ts'
 import { exchangeReaders } from './readersStep.ts'
 import { batchesOf, type Drain, type DrainStep } from './step.ts'
@@ -44,36 +44,36 @@ const UNCONSUMED = 'unconsumed messages'
  * also reach those that have consumed them. It moves dead letters, and topics without consumers.
  */
 export class QueuedStep implements DrainStep {
-  readonly stage = 'fenced'
+  readonly stage = 'draining'
   readonly #broker: AdminContext
-  readonly #light: LightDebts
+  readonly #light: LightBacklogs
   readonly #isOwned: (topic: TopicSettings) => boolean
 
   /** `isOwned` returns whether another step accounts for a topic. */
   constructor(broker: AdminContext, isOwned: (topic: TopicSettings) => boolean) {
     this.#broker = broker
-    this.#light = new LightDebts(broker)
+    this.#light = new LightBacklogs(broker)
     this.#isOwned = isOwned
   }
 
-  async owed(drain: Drain): Promise<Debt[]> {
+  async pending(drain: Drain): Promise<PendingItem[]> {
     const yielder = new Yielder(this.#broker.platform.clock)
-    const debts: Debt[] = []
+    const pending: PendingItem[] = []
     const copied = new Set<string>()
-    const others = drain.state === 'empty' ? [] : drain.targets
+    const others = drain.state === 'drained' ? [] : drain.targets
     const readers = await this.#readers(drain, others).catch((error: unknown) => {
       const reason = reasonOf(error)
-      debts.push({ kind: PRECONDITIONS, subject: '', count: 1, action: 'wait', reason })
+      pending.push({ kind: PRECONDITIONS, subject: '', count: 1, action: 'wait', reason })
       return this.#readers(drain, [])
     })
     for (const [topic, groups] of readers) {
       await yielder.step()
-      for (const group of groups) debts.push(...(await this.#lag(topic, group, yielder)))
+      for (const group of groups) pending.push(...(await this.#lag(topic, group, yielder)))
       const kind = this.#movedKind(drain, topic, groups)
       if (kind === UNCONSUMED && this.#isCopiedWhole(topic)) copied.add(topic)
       if (kind !== null) {
         const count = this.#count(topic, queue => this.#firstToMove(queue))
-        debts.push({ kind, subject: topic, count, action: 'move', reason: '' })
+        pending.push({ kind, subject: topic, count, action: 'move', reason: '' })
       }
       for (const group of this.#broadcasting(topic)) {
         // The final count relies on the log, because a consumer may leave at any time.
@@ -81,13 +81,13 @@ export class QueuedStep implements DrainStep {
           drain.isFenced ? this.#offset(BROADCAST, queue) : this.#fetchedOffset(queue, group)
         )
         const reason = 'a broadcasting consumer has not fetched the last of these messages'
-        debts.push({ kind: 'lag', subject: `${topic}@${group}`, count, action: 'wait', reason })
+        pending.push({ kind: 'lag', subject: `${topic}@${group}`, count, action: 'wait', reason })
       }
     }
     const count = STRANDED.size(this.#broker.store.tables)
-    debts.push({ kind: 'due retries', subject: '', count, action: 'wait', reason: '' })
-    const areCopied = debts.every(debt => debt.count === 0)
-    return debts.concat(await this.#light.owed(drain, areCopied ? copied : new Set(), yielder))
+    pending.push({ kind: 'due retries', subject: '', count, action: 'wait', reason: '' })
+    const areCopied = pending.every(item => item.count === 0)
+    return pending.concat(await this.#light.pending(drain, areCopied ? copied : new Set(), yielder))
   }
 
   async move(drain: Drain): Promise<void> {
@@ -137,7 +137,7 @@ export class QueuedStep implements DrainStep {
     return readers
   }
 
-  async #lag(topic: string, group: string, yielder: Yielder): Promise<Debt[]> {
+  async #lag(topic: string, group: string, yielder: Yielder): Promise<PendingItem[]> {
     const { store, modes } = this.#broker
     const mode = modes.forGroup(topic, group)
     const isRetry = topic.startsWith(RETRY_PREFIX)
@@ -151,10 +151,10 @@ export class QueuedStep implements DrainStep {
     for (const queueId of store.queues.queueIds(topic))
       leased += store.tables.pops.inFlight({ group, topic, queueId })
     const reason = this.#waitReason(topic, group)
-    const debt = { subject: `${topic}@${group}`, action: 'wait' } as const
+    const item = { subject: `${topic}@${group}`, action: 'wait' } as const
     return [
-      { ...debt, kind: isRetry ? 'due retries' : 'lag', count, reason },
-      { ...debt, kind: 'leases', count: leased, reason: 'until they are acknowledged or expire' }
+      { ...item, kind: isRetry ? 'due retries' : 'lag', count, reason },
+      { ...item, kind: 'leases', count: leased, reason: 'until they are acknowledged or expire' }
     ]
   }
 

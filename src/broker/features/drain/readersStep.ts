@@ -16,7 +16,7 @@ type TopicGroups = [topic: string, groups: string[]]
 export function readersStep(broker: AdminContext): DrainStep {
   return {
     stage: 'writable',
-    owed: async () => [],
+    pending: async () => [],
     async move(drain) {
       const stored = new Set(broker.store.queues.topics())
       const readers = new Map(Array.from(stored, (topic): TopicGroups => [topic, []]))

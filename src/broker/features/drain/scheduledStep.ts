@@ -1,10 +1,10 @@
 /** The drain's step for messages that are in no consumer's queue yet. */
 import {
-  type Debt,
   decodeProperties,
   decodeStoredMessage,
   isGroupTopic,
   MessageProperty,
+  type PendingItem,
   type StoredMessage
 } from '../../../protocol/index.ts'
 import { CLUSTER, dropIfHidden, subjectIn, type TimerRef } from '../../../store/index.ts'
@@ -24,8 +24,8 @@ const TIMERS_PER_CLAIM = 256
 export function scheduledStep(broker: AdminContext, timers: TimerService): DrainStep {
   const { store } = broker
   return {
-    stage: 'fenced',
-    async owed(): Promise<Debt[]> {
+    stage: 'draining',
+    async pending(): Promise<PendingItem[]> {
       const count = store.tables.timers.count + delayedCount(store)
       return [{ kind: SCHEDULED, subject: '', count, action: 'move', reason: '' }]
     },

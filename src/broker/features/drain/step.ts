@@ -1,8 +1,8 @@
 /** The interface between a drain and its steps. */
 import type {
-  Debt,
   Discardable,
   GroupState,
+  PendingItem,
   RemotingCommand,
   StoredMessage,
   TopicRouteData
@@ -14,12 +14,12 @@ import type { LeaderTerm } from '../../core/leaderTerm.ts'
 const BATCH_MESSAGES = 256
 const BATCH_BYTES = 1024 * 1024
 
-/** Counts and moves one kind of a group's debts. It keeps its progress in the log. */
+/** Counts and moves one kind of a group's pending items. It keeps its progress in the log. */
 export interface DrainStep {
-  /** From when `move` is called. Routes stay unchanged until no `writable` step has debts. */
-  readonly stage: 'writable' | 'fenced'
-  /** Counts without changing anything. Debts with a count of 0 are ignored. */
-  owed(drain: Drain): Promise<Debt[]>
+  /** From when `move` is called. Routes stay unchanged until no `writable` step has items. */
+  readonly stage: 'writable' | 'draining'
+  /** Counts without changing anything. Items with a count of 0 are ignored. */
+  pending(drain: Drain): Promise<PendingItem[]>
   /** Works while `drain.hasTime()`: copies first, and removes after. Calls never overlap. */
   move?(drain: Drain): Promise<void>
   /** Returns whether this step accounts for the messages in the topic's queues. */
@@ -29,13 +29,13 @@ export interface DrainStep {
 /** One round of a drain, at the leader. If a step rejects, the next round repeats it. */
 export interface Drain {
   readonly term: LeaderTerm
-  /** With `empty`, writes wait for `owed`, which must then not depend on other servers. */
+  /** With `drained`, writes wait for `pending`, which must then not depend on other servers. */
   readonly state: GroupState
   readonly isFenced: boolean
   /** The cluster's other active groups, sorted. Never empty in `move`. */
   readonly targets: readonly string[]
   hasTime(): boolean
-  /** Returns whether the operator gives up these debts. */
+  /** Returns whether the operator gives up these items. */
   discards(kind: Discardable): boolean
   /** Returns the command that adds to the balance. Apply it before the next one of its kind. */
   moved(kind: string, count: number): Command

@@ -148,7 +148,7 @@ async function recallElsewhere(
 }
 
 function isGone(state: GroupState | undefined): boolean {
-  return state === 'empty' || state === 'removed'
+  return state === 'drained' || state === 'removed'
 }
 
 function checked(

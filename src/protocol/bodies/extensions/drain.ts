@@ -1,19 +1,33 @@
 /** The drain of a broker group (docs/operating/scaling.md). */
 
-import { GROUP_STATES } from '../../groupRecords.ts'
+import {
+  decodeGroupState,
+  ENCODED_STATES,
+  encodeGroupState,
+  type GroupState
+} from '../../groupRecords.ts'
 import { bean } from '../../json/bean.ts'
-import { boolean, enumeration, integer, list, mapOf, type Of, text } from '../../json/schema.ts'
+import {
+  boolean,
+  enumeration,
+  integer,
+  type JsonCodec,
+  list,
+  mapOf,
+  type Of,
+  text
+} from '../../json/schema.ts'
 import { TopicConfig } from '../topics.ts'
 
-/** The kind of the debts that are conditions of a drain instead of data. */
+/** The kind of the pending items that are conditions of a drain instead of data. */
 export const PRECONDITIONS = 'preconditions'
 
-/** The debts that an operator can give up with `drainBrokerGroup --discard`. */
+/** The pending items that an operator can give up with `drainBrokerGroup --discard`. */
 export const DISCARDABLE = ['keys', 'lmq', 'ordered'] as const
 export type Discardable = (typeof DISCARDABLE)[number]
 
 /** Something that would be lost if the group were removed now. */
-export const Debt = bean('Debt', {
+export const PendingItem = bean('PendingItem', {
   /** A plural, such as `dead letters`. */
   kind: text(),
   /** A topic, `topic@group`, or empty. */
@@ -24,28 +38,38 @@ export const Debt = bean('Debt', {
   /** The cause or the remedy; may be empty. */
   reason: text()
 })
-export type Debt = Of<typeof Debt>
+export type PendingItem = Of<typeof PendingItem>
+
+const encodedState = enumeration(ENCODED_STATES, 'active')
+const groupState: JsonCodec<GroupState> = {
+  read: (value, path) => decodeGroupState(encodedState.read(value, path))!,
+  write: state => encodedState.write(encodeGroupState(state))
+}
 
 /** The progress of a drain, as the leader of that group sees it. */
-export const DrainStatus = bean('DrainStatus', {
-  /** These two are those of the group's record. */
-  state: enumeration(GROUP_STATES, 'active'),
-  version: integer(),
-  /** The groups that take over. */
-  targets: list(text()),
-  /** The largest debts of each kind, and one for the sum of the others. */
-  debts: list(Debt),
-  /** Why a step could not count or move. The next round tries again. */
-  problems: list(text()),
-  /** Numbers that other groups have committed in all drains of this one, by kind. */
-  moved: mapOf(integer()),
-  /** Numbers of the messages that end with the group, by topic; '' for all smaller topics. */
-  history: mapOf(integer()),
-  /** Whether the history extends into tiered storage. */
-  isTiered: boolean(),
-  /** Whether the group has an audit trail, which ends with it too. */
-  hasAuditEvents: boolean()
-})
+export const DrainStatus = bean(
+  'DrainStatus',
+  {
+    /** These two are those of the group's record. */
+    state: groupState,
+    version: integer(),
+    /** The groups that take over. */
+    targets: list(text()),
+    /** The largest items of each kind, and one for the sum of the others. */
+    pending: list(PendingItem),
+    /** Why a step could not count or move. The next round tries again. */
+    problems: list(text()),
+    /** Numbers that other groups have committed in all drains of this one, by kind. */
+    moved: mapOf(integer()),
+    /** Numbers of the messages that end with the group, by topic; '' for all smaller topics. */
+    history: mapOf(integer()),
+    /** Whether the history extends into tiered storage. */
+    isTiered: boolean(),
+    /** Whether the group has an audit trail, which ends with it too. */
+    hasAuditEvents: boolean()
+  },
+  { pending: 'debts' }
+)
 export type DrainStatus = Of<typeof DrainStatus>
 
 /** Consumer groups by topic. */

@@ -251,7 +251,7 @@ export const brokerRequests = {
     fields: { key: text },
     body: SettingsBody
   }),
-  /** Counts what the broker group owes, except for the comma-separated kinds in `discard`. */
+  /** Counts what is pending at the broker group, except for the comma-separated kinds in `discard`. */
   GET_DRAIN_STATUS: define(710_160, ['leader', 'reads', 'errorCode', 'repeatable', 'searches'], {
     fields: { discard: optText },
     responseBody: bodies.DrainStatus,
@@ -259,7 +259,7 @@ export const brokerRequests = {
   }),
   /**
    * Runs one round of a drain if the group's record has this `version`. With `advances`, the group
-   * enters its next state if its debts allow that.
+   * enters its next state if nothing is pending.
    */
   DRAIN_BROKER_GROUP: define(710_161, [...write, 'repeatable'], {
     fields: { version: long, advances: flag, discard: optText },

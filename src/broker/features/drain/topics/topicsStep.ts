@@ -1,8 +1,8 @@
 import { backoffMs, forEachConcurrently, Mutex, pause } from '../../../../platform/index.ts'
 import {
-  type Debt,
   decodeStoredMessage,
   isCompacted,
+  type PendingItem,
   parseRepeats,
   type QueueData,
   RequestCode,
@@ -16,8 +16,8 @@ import type { AdminContext } from '../../../admin/context.ts'
 import { topicConfigOf } from '../../../admin/requests/topicSettings.ts'
 import type { Feature } from '../../../core/feature.ts'
 import type { LeaderTerm } from '../../../core/leaderTerm.ts'
-import { Placements } from '../../clusterMetadata/placements.ts'
 import { readersOf } from '../../backlogs/readers.ts'
+import { Placements } from '../../clusterMetadata/placements.ts'
 import { unreadableError } from '../../deduplication/markers.ts'
 import { isLinked } from '../atomicSteps.ts'
 import { encodeMoved } from '../movedMessages.ts'
@@ -76,14 +76,14 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
     return isCompacted(attributes) && successor !== undefined
   }
 
-  async owed(drain: Drain): Promise<Debt[]> {
+  async pending(drain: Drain): Promise<PendingItem[]> {
     const broker = this.#broker
     const plans =
-      drain.state === 'empty' || drain.targets.length === 0 ? [] : await plansOf(broker, drain)
-    const debts: Debt[] = []
-    const add = (subject: string, action: Debt['action'], reason: string): void => {
+      drain.state === 'drained' || drain.targets.length === 0 ? [] : await plansOf(broker, drain)
+    const pending: PendingItem[] = []
+    const add = (subject: string, action: PendingItem['action'], reason: string): void => {
       const count = broker.store.tables.compacted.keysOf(subject)
-      debts.push(
+      pending.push(
         { kind: TOPICS, subject, count: 1, action, reason },
         { kind: KEYS, subject, count, action: 'move', reason: '' }
       )
@@ -106,10 +106,10 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
           ? 'let their chains of atomic steps end'
           : 'let consumers catch up'
         const reason = `their keys move after them: ${remedy}, or use skipAccumulatedMessage`
-        debts.push({ kind, subject, count, action: 'wait', reason })
+        pending.push({ kind, subject, count, action: 'wait', reason })
       }
     }
-    return debts
+    return pending
   }
 
   async move(drain: Drain): Promise<void> {
