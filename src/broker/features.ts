@@ -1,4 +1,3 @@
-import type { MetricFamily } from '../platform/index.ts'
 import { ConditionLog } from './admin/conditions/index.ts'
 import type { AdminContext } from './admin/context.ts'
 import { brokerMetrics, OverviewService } from './admin/metrics/index.ts'
@@ -6,16 +5,12 @@ import { keptDeadLetters, pinnedLastValues, RelocationService } from './admin/re
 import { adminHandlers, adminMetadata } from './admin/requests/index.ts'
 import { removeTopic } from './admin/requests/topics.ts'
 import { Aborts, trackingHandlers } from './admin/tracking/index.ts'
-import { initialState } from './cluster/initialState.ts'
 import type { FastPaths } from './cluster/member.ts'
-import { clusterGroups } from './cluster/registration/clusterGroups.ts'
-import { routeUpdates } from './cluster/registration/routeUpdates.ts'
-import { stateComparison } from './cluster/stateComparison.ts'
-import { PullPath, pulling } from './consume/pull/index.ts'
+import { PullPath } from './consume/pull/index.ts'
 import { EarlierDeadLetters } from './core/earlierDeadLetters.ts'
-import { MetricFamilies } from './core/families.ts'
 import type { Feature } from './core/feature.ts'
-import { type Handler, type Handlers, handlersOf } from './core/handler.ts'
+import { requests } from './core/feature.ts'
+import type { CoreBroker } from './coreBroker.ts'
 import { AccountsLease } from './features/accounts/accountsLease.ts'
 import type { BrokerAudit } from './features/accounts/audit/index.ts'
 import { KeyActivation, secretRenewals, secretsStatus } from './features/accounts/rotation/index.ts'
@@ -58,19 +53,21 @@ import { staticTopics } from './features/staticTopics/feature.ts'
 import { TimerService, timedMessages } from './features/timers/index.ts'
 import { transactions } from './features/transactions/index.ts'
 import { PermitService, ReportService, SlotService } from './features/workers/index.ts'
-import { clientHandlers } from './metadata/clients/index.ts'
-import { groupCleanup } from './metadata/groups/groupCleanup.ts'
-import { lockHandlers } from './metadata/locks/index.ts'
-import { offsetHandlers } from './metadata/offsets/index.ts'
-import type { BrokerParts } from './parts.ts'
-import { SendPath, sending } from './produce/send/index.ts'
+import { SendPath } from './produce/send/index.ts'
+
+type Whole = CoreBroker &
+  AdminContext & {
+    readonly slaves: Feature
+    readonly migrating: Feature
+    readonly audit: BrokerAudit
+    readonly quotas: Quotas
+  }
 
 /** The features of one broker, and the parts of them that its shared services need. */
 export interface Features {
   /** In the order in which they start, lead and stop. */
-  readonly all: readonly Feature<never>[]
-  /** The handlers of all features, each inside all `around` hooks. */
-  readonly handlers: readonly Handler[]
+  readonly all: readonly Feature<Whole>[]
+  readonly sends: SendPath
   readonly fastPaths: FastPaths
   readonly lite: LightUse
   readonly modes: DeliveryModes
@@ -78,26 +75,11 @@ export interface Features {
   isPopping(group: string): boolean
   /** Returns whether sends wait for a slave, and there is none. */
   lacksSlave(): boolean
-  metrics(): Promise<readonly MetricFamily[]>
-}
-
-/** Returns a feature that consists of request handlers. */
-function requests<Context>(handlers: Handlers<Context>): Feature<Context> {
-  return { handlers: () => handlers }
 }
 
 /** Creates all features. A new one takes one line in `all`. */
-export function createFeatures(
-  broker: AdminContext & {
-    readonly slaves: Feature
-    readonly migrating: Feature
-    readonly audit: BrokerAudit
-    readonly quotas: Quotas
-  },
-  clientTracking: Feature,
-  { fail, features = [] }: Pick<BrokerParts, 'fail' | 'features'>
-): Features {
-  const { secrets, access, offsets } = broker
+export function createFeatures(broker: Whole, fail: (reason: string) => void): Features {
+  const { secrets, access } = broker
   const sends = new SendPath(broker)
   const copies = SlaveAckWaiter.of(broker)
   const jobs = new JobSends(broker, sends, copies)
@@ -116,25 +98,18 @@ export function createFeatures(
   )
   const cancellations = new CancelService(broker, timers, jobs, modes)
   const completions = new CompletionService(broker, sends)
-  const all: (Feature<typeof broker> & SharesMetadata)[] = [
-    // core
+  const all: (Feature<Whole> & SharesMetadata)[] = [
+    ...broker.coreFeatures(sends, pulls, (term, listing) => {
+      term.find(MetadataExchange)?.listed(listing)
+      void term.find(Placements)?.reconciliation.run()
+    }),
     new AccountsLease(broker),
-    broker.stats,
-    broker.rates,
     // Precedes the quotas, which also count the requests that it handles itself.
     broker.slaves,
     quotas(broker),
-    // metadata
-    { ...clientTracking, ...requests(clientHandlers) },
-    {
-      ...requests(offsetHandlers),
-      lead: () => offsets.order.onBecameLeader()
-    },
-    requests(lockHandlers),
-    groupCleanup(broker),
     { ...requests(assignmentHandlers(broker)), metadata: [requestModeKind(broker)] },
     // security
-    { start: () => access?.start(secrets), stop: () => access?.stop() },
+    { name: 'accounts', start: () => access?.start(secrets), stop: () => access?.stop() },
     {
       initialize: () =>
         broker.auth.ensureInitialUsers(name =>
@@ -146,21 +121,14 @@ export function createFeatures(
     secretRenewals(broker),
     secretsStatus(broker),
     // cluster
-    routeUpdates(broker),
-    stateComparison(broker),
     metadataExchange(broker),
     clusterSettings(broker),
     topicPlacements(broker, (term, topic, address) =>
       removeTopic(term, topic, { address }, broker)
     ),
-    clusterGroups(broker, (term, listing) => {
-      term.find(MetadataExchange)?.listed(listing)
-      void term.find(Placements)?.reconciliation.run()
-    }),
     broker.sites,
     broker.migrating,
     // produce
-    sending(sends),
     new RepeatedSends(broker, sends),
     copies ?? {},
     { send: divertedSends(broker, sends.validator) },
@@ -178,7 +146,6 @@ export function createFeatures(
     new RecurringJobs(broker, sends.validator),
     cancellations,
     // consume
-    pulling(broker, pulls),
     new FollowerReads(broker),
     new SkippedMessages(broker),
     sqlFilters(broker.filters),
@@ -210,27 +177,16 @@ export function createFeatures(
     ...drain(broker, timers, completions),
     new ConditionLog(broker),
     brokerMetrics(broker),
-    new OverviewService(broker),
-    ...features,
-    // Must be last: it registers this broker as leader, after which clients connect.
-    initialState(broker, () => all)
+    new OverviewService(broker)
   ]
-  sends.install(all)
   for (const kind of all.flatMap(({ metadata = [] }) => metadata))
     broker.clusterMetadata.kinds.set(kind.name, kind)
   return {
     all,
-    handlers: all
-      .flatMap(feature => handlersOf(feature.handlers?.() ?? {}, broker))
-      .map(handler => all.reduce((inner, feature) => feature.around?.(inner) ?? inner, handler)),
+    sends,
     fastPaths: { send: sends.takeFrame, job: jobs.takeFrame, pull: pulls.takeFrame },
     lite,
     modes,
-    async metrics() {
-      const families = new MetricFamilies(broker.config)
-      for (const feature of all) await feature.metrics?.(families)
-      return families.list
-    },
     isPopping: group => pops.isServing(group),
     lacksSlave: () => copies?.lacksSlave === true
   }

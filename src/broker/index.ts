@@ -25,3 +25,4 @@ export {
 export { recordRestore } from './features/sites/index.ts'
 export { recallHandle } from './features/timers/recallHandle.ts'
 export { type BrokerOptions, openBroker } from './open.ts'
+export { openCoreBroker } from './openCore.ts'

@@ -17,8 +17,8 @@ const JOIN_WAIT_MS = 3_000
 type Features = readonly Feature<never>[]
 
 /** Creates the system topics, the built-in groups, and what the features `initialize`. */
-export function initialState(broker: ClusterContext, features: () => Features): Feature {
-  const create = (term: LeaderTerm): void => void createInitialState(broker, term, features())
+export function initialState(broker: ClusterContext, features: Features): Feature {
+  const create = (term: LeaderTerm): void => void createInitialState(broker, term, features)
   broker.config.onChange(changed => {
     if (changed.includes('autoCreateTopicEnable') && broker.admission.acceptsWrites())
       create(broker.term)

@@ -15,6 +15,8 @@ import type { PinnedMessages } from './pinned.ts'
  * the feature's layer, which its handlers receive. features.ts lists all features.
  */
 export interface Feature<Context = CoreContext> extends ConsumeFeature {
+  /** Set by the features that a configuration or a log can require (requirements.ts). */
+  readonly name?: string
   /** Returns the handlers of its request codes. Called once, before the start. */
   handlers?(): Handlers<Context>
   /** Wraps the handler of each request, of any feature. A later feature's wrapper runs first. */
@@ -68,4 +70,9 @@ export interface Feature<Context = CoreContext> extends ConsumeFeature {
   readonly pinned?: PinnedMessages
   /** Adds its metrics to a scrape. */
   metrics?(families: MetricFamilies): void | Promise<void>
+}
+
+/** Returns a feature that consists of request handlers. */
+export function requests<Context>(handlers: Handlers<Context>): Feature<Context> {
+  return { handlers: () => handlers }
 }

@@ -45,7 +45,7 @@ export interface GroupListing {
   readonly firstLogIds: ReadonlyMap<string, string>
 }
 
-type OnListed = (term: LeaderTerm, listing: GroupListing) => void
+export type OnListed = (term: LeaderTerm, listing: GroupListing) => void
 
 /** Keeps the records of the cluster's broker groups (src/protocol/groupRecords.ts) in the log. */
 export function clusterGroups(broker: ClusterContext, onListed: OnListed = () => {}): Feature {

@@ -87,6 +87,7 @@ const NO_USAGE = new QuotaUsage()
 
 /** Recurring (cron) jobs: clients define them, and the leader sends their ticks. */
 export class RecurringJobs implements Feature<ScheduleContext> {
+  readonly name = 'cron'
   readonly #broker: Needs
   readonly #validator: SendValidator
   readonly #limit: FairLimit

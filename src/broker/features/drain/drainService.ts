@@ -53,6 +53,7 @@ interface Count {
  * The first two changes need the `writable` steps to have nothing pending, the last one all steps.
  */
 export class DrainService implements Feature<AdminContext> {
+  readonly name = 'drain'
   readonly admission: readonly AdmissionRule[] = [
     {
       action: 'rejectSends',

@@ -15,6 +15,7 @@ type Needs = MigrationContext & { readonly holds: PullHolds }
  * (docs/start/migration.md).
  */
 export class Migrating implements Feature {
+  readonly name = 'migration'
   /** Null unless the configuration has `rocketmqMaster`. */
   readonly migration: Migration | null
   readonly admission: readonly AdmissionRule[]

@@ -11,6 +11,7 @@ export { Quotas }
 export function quotas(broker: QuotaContext): Feature<QuotaContext> & SharesMetadata {
   const { quotas } = broker
   return {
+    name: 'quotas',
     handlers: () => quotaAdminHandlers,
     around: handler => metered(handler, broker),
     lead: term => quotas.lead(term),

@@ -59,6 +59,7 @@ const LIST_ENTRIES_MAX = 16
  *              └─ a slave has taken over ──▶ restarts with an empty store, as its slave
  */
 export class Sites {
+  readonly name = 'sites'
   readonly restored: RestoredStore
   readonly admission: readonly AdmissionRule[]
   readonly expiredLease: AdmissionRule = {

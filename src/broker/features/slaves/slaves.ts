@@ -7,6 +7,7 @@ import { MasterLink, type SlaveContext } from './masterLink.ts'
 
 /** Connects a slave to its master, and lets it serve consumers while that is down. */
 export class Slaves implements Feature {
+  readonly name = 'slaves'
   readonly admission: readonly AdmissionRule[] = [
     {
       action: 'rejectAll',

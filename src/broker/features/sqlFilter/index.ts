@@ -13,6 +13,7 @@ export const SQL92 = 'SQL92'
 /** Lets consumers that pull subscribe with SQL92 expressions. */
 export function sqlFilters(filters: FilterCache): Feature {
   return {
+    name: 'sqlFilter',
     expressionType: {
       name: SQL92,
       compile: expression => filters.compile(expression),

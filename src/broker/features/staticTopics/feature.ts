@@ -16,6 +16,7 @@ export function staticTopics(
 ): Feature<AdminContext> {
   const pulls = new StaticPulls(broker)
   return {
+    name: 'staticTopics',
     handlers: () => updateStaticTopic,
     send: new StaticSends(broker, validator),
     pullStage(topic) {

@@ -55,6 +55,7 @@ export function metadataExchange(broker: ExchangeContext): Feature {
       .catch((error: unknown) => response(ResponseCode.SERVICE_NOT_AVAILABLE, reasonOf(error)))
   )
   return {
+    name: 'clusterMetadata',
     lead(term) {
       broker.clusterMetadata.peers = term.hold(new MetadataExchange(broker, term, channel))
       term.onEnd(() => {
