@@ -1,4 +1,4 @@
-import { type Broker, LiveConfig, openBroker } from '../../../src/broker/index.ts'
+import { type Broker, LiveConfig, openBroker, openCoreBroker } from '../../../src/broker/index.ts'
 import type { BrokerOptions } from '../../../src/broker/open.ts'
 import { type Admin, ClientError } from '../../../src/client/index.ts'
 import { openRaft } from '../../../src/raft/index.ts'
@@ -232,7 +232,9 @@ export class SimGroup {
     // With small caches, the members also have small budgets that differ.
     if (plan.caches !== null) machine.memoryBytes = 2 ** 27 * (1 + this.brokers.indexOf(machine))
     const config = new LiveConfig(entries, {}, platform)
-    const broker = await openBroker(config, platform, this.cluster.loggerOf(process), {
+    // Such a run uses no service of a feature.
+    const open = plan.isCoreOnly ? (openCoreBroker as typeof openBroker) : openBroker
+    const broker = await open(config, platform, this.cluster.loggerOf(process), {
       ...(plan.raftTimings === null ? {} : { raftTimings: plan.raftTimings }),
       ...(plan.reservedMs === null ? {} : { fileReservedMs: plan.reservedMs }),
       ...this.#history(process),

@@ -66,6 +66,8 @@ export interface Plan {
   readonly seed: number
   /** Whether the run has default settings and harmless events, instead of faults. */
   readonly isHealthy: boolean
+  /** Whether the brokers are wired without any optional feature (coreOnly.ts). */
+  readonly isCoreOnly?: true
   /** Number of broker groups, from 1 to 3. */
   readonly groups: number
   /** Sizes of the log's caches; null: consumers that keep up are served from memory. */

@@ -1,6 +1,7 @@
 import { SeededRandom } from '../../helpers/seededRandom.ts'
 import { declareFaults } from './availability/plannedFaults.ts'
 import { describe, SimCluster } from './cluster.ts'
+import { CoreOnlyRun } from './coreOnly.ts'
 import { Faults } from './faults.ts'
 import { SimGroup } from './group.ts'
 import { GroupChecks } from './groupChecks.ts'
@@ -118,9 +119,11 @@ export async function runSeed(
   cluster.availability.watchLog(cluster.log)
   const scenario = plan.isHealthy
     ? new HealthyRun(cluster, random.fork('healthy'), cut)
-    : plan.faults.has('scaling')
-      ? new Scaling(groups, random, cut)
-      : withFixedGroups(groups, random, cut)
+    : plan.isCoreOnly
+      ? new CoreOnlyRun(groups[0]!, random)
+      : plan.faults.has('scaling')
+        ? new Scaling(groups, random, cut)
+        : withFixedGroups(groups, random, cut)
   const { scheduler } = cluster
   const rejected = (error: unknown): void => {
     cluster.violation(`a rejection that nobody handled: ${describe(error)}`)
