@@ -1252,7 +1252,7 @@ export const MUTANTS: readonly Mutant[] = [
   scaling(
     'SC3',
     'a send creates the ordered topic of a group that is down at another',
-    'cluster/registration/placements',
+    'features/clusterMetadata/placements',
     'const others = otherPlacements(this.#broker, name)',
     'const others = new Map()'
   ),
