@@ -29,7 +29,7 @@ export class MemberAdmission implements Admission {
   #expiresMs = Number.POSITIVE_INFINITY
   #timer: Timer | null = null
 
-  /** Requests wait for the next leader. Nobody else needs to know, because the transfer may fail. */
+  /** Requests wait for the next leader. Probes still find this one: the transfer may fail. */
   readonly #transfer: AdmissionRule = {
     action: 'holdWrites',
     applies: () => this.#broker.store.raft.isHandingOver
@@ -117,7 +117,7 @@ export class MemberAdmission implements Admission {
 
   /** Returns whether an entry may be appended now. The store asks before it writes each one. */
   readonly mayAppend = (): boolean => {
-    this.current()
+    if (this.#expiresMs !== Number.POSITIVE_INFINITY) this.current()
     return !this.#fencesLog
   }
 

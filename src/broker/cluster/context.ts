@@ -1,7 +1,7 @@
 import type { Stalls } from '../../platform/index.ts'
 import type { MetadataContext } from '../metadata/context.ts'
 import type { MemberAdmission } from './admission.ts'
-import type { RunLocally } from './forward/index.ts'
+import type { RunLocally } from './forward/forwarder.ts'
 import type { Registration } from './registration/registration.ts'
 
 /** This broker's role in its group, and towards name servers. */

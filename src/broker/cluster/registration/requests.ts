@@ -77,7 +77,7 @@ export class RegistrationRequests {
   advertisesLeaderAddress: boolean = true
   /** Returns whether this log must still yield to a live group of its name. */
   isProvisional: () => boolean = () => false
-  /** Returns `OTHER_QUEUES`; undefined unless the topic is ordered, and other groups have it too. */
+  /** Returns `OTHER_QUEUES`; undefined unless the topic is ordered, and in other groups too. */
   otherQueuesOf: (topic: TopicSettings) => string | undefined = () => undefined
   /** See `Registration.cede`. */
   cedes: boolean = false

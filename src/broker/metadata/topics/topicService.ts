@@ -56,7 +56,7 @@ export class PlacementError extends Error {
 
 /** What the cluster's other groups have of each topic. */
 interface TopicPlacements {
-  /** Resolves to the settings with which a client may create it here. Rejects with PlacementError. */
+  /** Resolves to the settings with which a client may create it. Rejects with PlacementError. */
   admit(term: LeaderTerm, settings: TopicSettings): Promise<TopicSettings>
   /** Tells the other groups that it was created here. */
   record(term: LeaderTerm, topic: string): Promise<void>
