@@ -2,7 +2,7 @@
 /** Each rule of retention at its boundary, on six segments of 100 bytes and ten entries. */
 import t from 'tap'
 import type { RaftStatus } from '../../src/raft/index.ts'
-import { holdCommand } from '../../src/store/retention/holds.ts'
+import { holdCommand } from '../../src/store/retention/logPins.ts'
 import { type Loss, Losses } from '../../src/store/retention/losses.ts'
 import {
   Retention,

@@ -7,11 +7,11 @@ import {
   type TieredRetentionHost,
   type TieredSettings
 } from '../../src/store/features/tiered/tieredRetention.ts'
-import { holdCommand } from '../../src/store/retention/holds.ts'
+import { holdCommand } from '../../src/store/retention/logPins.ts'
 import { ALL_ACTIVE } from '../../src/store/state/activity.ts'
-import type { TrimVerdict } from '../../src/store/tieredService.ts'
 import type { Command } from '../../src/store/tables/commands.ts'
 import { createTables } from '../../src/store/tables/tables.ts'
+import type { TrimVerdict } from '../../src/store/tieredService.ts'
 import { RecordingLogger } from '../helpers/recordingLogger.ts'
 
 /** The log could begin with one of these, which are uploaded. It begins at 0. */

@@ -27,7 +27,7 @@ import {
   protectionOf
 } from './diskPolicy.ts'
 import { DiskUsage, type DiskUsageHost, type DiskUsageSettings } from './diskUsage.ts'
-import { firstHeld } from './holds.ts'
+import { firstHeld } from './logPins.ts'
 import type { Losses } from './losses.ts'
 import type { Trimmer } from './trimmer.ts'
 import {

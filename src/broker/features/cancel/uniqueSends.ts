@@ -19,8 +19,8 @@ import {
   markerLifeMs,
   uniqueSearchStartMs
 } from '../deduplication/duplicates.ts'
-import { holdLog } from '../deduplication/holdLog.ts'
 import { earlierMarker, findMarker, markerName } from '../deduplication/markers.ts'
+import { holdLog } from '../deduplication/pinLog.ts'
 import { asSend, type JobSends, NO_ID, propertiesOfSend } from '../deduplication/sendJob.ts'
 import { storeOnce } from '../due/index.ts'
 import type { ScheduleContext } from '../pending/context.ts'

@@ -41,9 +41,9 @@ import {
   searchStartMs,
   uniqueSearchStartMs
 } from './duplicates.ts'
-import { holdLog, isLogHeld } from './holdLog.ts'
 import { MarkedSends, type Replaced } from './markedSends.ts'
 import { MARKER_BYTES, markerName, mayHaveMarker, relocatedName } from './markers.ts'
+import { holdLog, isLogHeld } from './pinLog.ts'
 import { recordDuplicate } from './traceMarkers.ts'
 
 /** Shortest time between two recorded duplicates of a message, in ms. */

@@ -10,7 +10,7 @@ import { oldestReadable } from '../../metadata/trims.ts'
 import type { WholeLog } from '../../read/wholeLog.ts'
 import { backlogsText } from '../../retention/backlogReport.ts'
 import { keepsUnfinished, type PolicySettings } from '../../retention/diskPolicy.ts'
-import { firstHeld } from '../../retention/holds.ts'
+import { firstHeld } from '../../retention/logPins.ts'
 import type { Loss, Losses } from '../../retention/losses.ts'
 import {
   type CountingHost,

@@ -2,7 +2,7 @@
 /** Sends with a new deduplication key bypass the handlers, and must still obey all their rules. */
 
 import t, { type Test } from 'tap'
-import { holdLog } from '../../../../src/broker/features/deduplication/holdLog.ts'
+import { holdLog } from '../../../../src/broker/features/deduplication/pinLog.ts'
 import type { Broker } from '../../../../src/broker/index.ts'
 import { type RemotingCommand, RequestCode, ResponseCode } from '../../../../src/protocol/index.ts'
 import { CLUSTER } from '../../../../src/store/index.ts'
