@@ -56,10 +56,12 @@ t.test('no identifier of the product contains a retired word', async t => {
   t.strictSame([...unused], [], 'every exception is still needed')
 })
 
-t.test('the drain has pending items, and pauses sends', async t => {
+t.test('a drain has pending items, sends are paused, and the log is pinned', async t => {
   const found = filesIn('src').flatMap(path => {
     // Elsewhere a token bucket has a debt, and a client may owe a packet.
-    const retired = /\/drain[/.]/.test(path) ? /debt|\b#?owe[ds]?\b|sendHold/i : /sendHold/i
+    const retired = /\/drain[/.]/.test(path)
+      ? /debt|\b#?owe[ds]?\b|sendHold/i
+      : /sendHold|holdLog|logHold\b/i
     return retired.test(readFileSync(path, 'utf8').replace("pending: 'debts'", '')) ? path : []
   })
   t.strictSame(found, [])

@@ -2,7 +2,7 @@
 /** Each rule of retention at its boundary, on six segments of 100 bytes and ten entries. */
 import t from 'tap'
 import type { RaftStatus } from '../../src/raft/index.ts'
-import { holdCommand } from '../../src/store/retention/logPins.ts'
+import { pinCommand } from '../../src/store/retention/logPins.ts'
 import { type Loss, Losses } from '../../src/store/retention/losses.ts'
 import {
   Retention,
@@ -40,7 +40,7 @@ function leader(more: Partial<Facts>) {
     ...{ hold: null, hasBucket: false, isDeleteHour: true, ...more }
   }
   const tables = createTables('boot')
-  if (facts.hold !== null) tables.apply(holdCommand(facts.hold, 'add'), 0, 0, 0)
+  if (facts.hold !== null) tables.apply(pinCommand(facts.hold, 'add'), 0, 0, 0)
   const clock = new FakeClock()
   const disk = new MemoryDisk()
   const logger = new RecordingLogger()

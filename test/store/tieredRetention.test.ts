@@ -7,7 +7,7 @@ import {
   type TieredRetentionHost,
   type TieredSettings
 } from '../../src/store/features/tiered/tieredRetention.ts'
-import { holdCommand } from '../../src/store/retention/logPins.ts'
+import { pinCommand } from '../../src/store/retention/logPins.ts'
 import { ALL_ACTIVE } from '../../src/store/state/activity.ts'
 import type { Command } from '../../src/store/tables/commands.ts'
 import { createTables } from '../../src/store/tables/tables.ts'
@@ -101,7 +101,7 @@ async function expiredUntil(more: Partial<Bucket>): Promise<number> {
     ...{ indexedPosition: 0, pinned: NONE, starts: [0, 100, 200, 300], tieredEnds: false, ...more }
   }
   const values = createTables('boot')
-  values.apply(holdCommand({ untilMs: 9999, position: bucket.held }, 'add'), 0, 0, 0)
+  values.apply(pinCommand({ untilMs: 9999, position: bucket.held }, 'add'), 0, 0, 0)
   const tiered = {
     head: { point: { start: bucket.pointStart } },
     segments: bucket.starts.map(at => ({

@@ -1,6 +1,6 @@
 /**
- * A hold retains the log from a position on until a time, regardless of `fileReservedTime` and
- * `tieredStoreFileReservedTime`. Holds give records that live in the log, such as deduplication
+ * A pin retains the log from a position on until a time, regardless of `fileReservedTime` and
+ * `tieredStoreFileReservedTime`. Pins give records that live in the log, such as deduplication
  * keys, their own retention. A full disk overrides them.
  */
 
@@ -9,10 +9,10 @@ import type { StoreTables } from '../tables/tables.ts'
 import { TEXT_VALUES, ValueMap } from '../values/valueMap.ts'
 
 /** Keys are `untilMs position`; values are empty for deduplication keys, as all of 0.4.0. */
-const HOLDS = new ValueMap('logHolds', TEXT_VALUES)
+const PINS = new ValueMap('logHolds', TEXT_VALUES)
 
 /** Keeps the log from `position` on. */
-export interface LogHold {
+export interface LogPin {
   /** Log time, ms. */
   readonly untilMs: number
   readonly position: number
@@ -20,23 +20,23 @@ export interface LogHold {
   readonly isForKeys?: boolean
 }
 
-/** Returns all holds, including expired ones. */
-export function holdsOf(tables: StoreTables): LogHold[] {
-  return Array.from(HOLDS.entries(tables), ([key, value]) => {
+/** Returns all pins, including expired ones. */
+export function logPinsOf(tables: StoreTables): LogPin[] {
+  return Array.from(PINS.entries(tables), ([key, value]) => {
     const [untilMs, position] = key.split(' ').map(Number)
     return { untilMs: untilMs!, position: position!, isForKeys: value === '' }
   })
 }
 
-/** Returns the command that adds or removes a hold. */
-export function holdCommand(hold: LogHold, change: 'add' | 'remove'): Command {
-  const value = hold.isForKeys ? '' : 'other'
-  return HOLDS.put(`${hold.untilMs} ${hold.position}`, change === 'add' ? value : null)
+/** Returns the command that adds or removes a pin. */
+export function pinCommand(pin: LogPin, change: 'add' | 'remove'): Command {
+  const value = pin.isForKeys ? '' : 'other'
+  return PINS.put(`${pin.untilMs} ${pin.position}`, change === 'add' ? value : null)
 }
 
 /** Returns the first position that must not expire at this log time; infinite if there is none. */
-export function firstHeld(tables: StoreTables, nowMs: number): number {
-  return holdsOf(tables).reduce(
+export function firstPinned(tables: StoreTables, nowMs: number): number {
+  return logPinsOf(tables).reduce(
     (first, { untilMs, position }) => (untilMs > nowMs ? Math.min(first, position) : first),
     Number.POSITIVE_INFINITY
   )

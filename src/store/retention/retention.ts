@@ -27,7 +27,7 @@ import {
   protectionOf
 } from './diskPolicy.ts'
 import { DiskUsage, type DiskUsageHost, type DiskUsageSettings } from './diskUsage.ts'
-import { firstHeld } from './logPins.ts'
+import { firstPinned } from './logPins.ts'
 import type { Losses } from './losses.ts'
 import type { Trimmer } from './trimmer.ts'
 import {
@@ -230,8 +230,9 @@ export class Retention {
   async #isExpired(segment: SegmentInfo, next: SegmentInfo, manual: boolean): Promise<boolean> {
     const { node, lookups, tables } = this.#host
     const { fileReservedMs } = this.#settings
-    // With tiered storage, held records are read from the bucket.
-    if (!tables.tiered.isOn && next.firstPosition > firstHeld(tables, node().timeMs())) return false
+    // With tiered storage, pinned records are read from the bucket.
+    if (!tables.tiered.isOn && next.firstPosition > firstPinned(tables, node().timeMs()))
+      return false
     if (segment.lastTimeMs + fileReservedMs < node().timeMs()) return true
     if (!manual && !this.#areClocksStable) return false
     const storedMs = await lookups.storeTimeFrom(next.firstIndex)

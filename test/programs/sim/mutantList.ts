@@ -1238,9 +1238,9 @@ export const MUTANTS: readonly Mutant[] = [
   scaling(
     'SC1',
     'a drained group takes its scheduled messages and retries with it',
-    'features',
-    '[scheduledStep(broker, timers)]',
-    '[]'
+    'features/drain/index',
+    'scheduledStep(broker, timers),',
+    ''
   ),
   scaling(
     'SC2',

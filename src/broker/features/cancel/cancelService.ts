@@ -21,7 +21,7 @@ import { clientOf } from '../../core/caller.ts'
 import type { Feature } from '../../core/feature.ts'
 import { type Caller, catching, type Handlers } from '../../core/handler.ts'
 import { wasCancelled } from '../deduplication/markers.ts'
-import { holdLog } from '../deduplication/pinLog.ts'
+import { pinLog } from '../deduplication/pinLog.ts'
 import type { JobSends } from '../deduplication/sendJob.ts'
 import type { ScheduleContext } from '../pending/context.ts'
 import { mayHaveMoved, type TimerService } from '../timers/index.ts'
@@ -358,7 +358,7 @@ export class CancelService implements Feature<ScheduleContext> {
     const { store, term, config } = this.#broker
     const forMs = config.values.cancelReservedTime * MS_PER_HOUR
     if (copies.length === 0 || forMs === 0) return
-    await holdLog(
+    await pinLog(
       term,
       store,
       { topic: copies[0]!.topic },

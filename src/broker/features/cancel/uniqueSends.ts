@@ -20,7 +20,7 @@ import {
   uniqueSearchStartMs
 } from '../deduplication/duplicates.ts'
 import { earlierMarker, findMarker, markerName } from '../deduplication/markers.ts'
-import { holdLog } from '../deduplication/pinLog.ts'
+import { pinLog } from '../deduplication/pinLog.ts'
 import { asSend, type JobSends, NO_ID, propertiesOfSend } from '../deduplication/sendJob.ts'
 import { storeOnce } from '../due/index.ts'
 import type { ScheduleContext } from '../pending/context.ts'
@@ -86,7 +86,7 @@ export class UniqueSends {
     const { priority = null, deduplicationKey: key, mode, keepsQueue, ends } = request.header
     const isLookup = request.header.lookUpOnly === true && mode === 'DEBOUNCE'
     term.throwIfEnded()
-    if (!isLookup) await holdLog(term, store, caller, store.lookups.endPosition, markerLifeMs(0))
+    if (!isLookup) await pinLog(term, store, caller, store.lookups.endPosition, markerLifeMs(0))
     const write = (replacement: Replacement | null): Promise<RemotingCommand | null> => {
       if (isLookup) return this.#replaceOnly(replacement, caller)
       const routed = asSend(request, priority ?? replacement?.queueId ?? null)

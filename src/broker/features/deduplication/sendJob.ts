@@ -43,7 +43,7 @@ import {
 } from './duplicates.ts'
 import { MarkedSends, type Replaced } from './markedSends.ts'
 import { MARKER_BYTES, markerName, mayHaveMarker, relocatedName } from './markers.ts'
-import { holdLog, isLogHeld } from './pinLog.ts'
+import { isLogPinned, pinLog } from './pinLog.ts'
 import { recordDuplicate } from './traceMarkers.ts'
 
 /** Shortest time between two recorded duplicates of a message, in ms. */
@@ -142,10 +142,10 @@ export class JobSends {
     if (mayHaveMarker(store, name, sinceMs)) return false
     if (isUnique && mayHaveMarker(store, relocatedName(name), sinceMs)) return false
     const { endPosition } = store.lookups
-    if (!isLogHeld(store, endPosition, markerLifeMs(withinMs), !isUnique)) {
+    if (!isLogPinned(store, endPosition, markerLifeMs(withinMs), !isUnique)) {
       if (!isUnique) return false
       // It precedes the message in the log. If it fails, the next send writes it again.
-      holdLog(term, store, CLUSTER, endPosition, markerLifeMs(0)).catch(() => {})
+      pinLog(term, store, CLUSTER, endPosition, markerLifeMs(0)).catch(() => {})
     }
     return path.takeScanned(header, frame, connection, (message, waiter) =>
       this.#marked.append(term, name, message, waiter)
@@ -272,7 +272,7 @@ export class JobSends {
     const first = await duplicateOf(store, key, ownId)
     if (first !== null)
       return first.key === ownId ? this.responseOf(first) : this.duplicate(first, caller)
-    await holdLog(term, store, caller, store.lookups.endPosition, markerLifeMs(key.withinMs), true)
+    await pinLog(term, store, caller, store.lookups.endPosition, markerLifeMs(key.withinMs), true)
     return await this.storeMarked(term, key.name, request, caller, null)
   }
 }

@@ -6,7 +6,7 @@ import {
   RequestCode,
   requestOf
 } from '../../../protocol/index.ts'
-import { CLUSTER, holdsOf, type Store } from '../../../store/index.ts'
+import { CLUSTER, logPinsOf, type Store } from '../../../store/index.ts'
 import { type JobDefinition, jobCount, jobNames } from '../cron/jobTable.ts'
 import { Ticker } from '../cron/ticker.ts'
 import type { DrainStep } from './step.ts'
@@ -18,9 +18,9 @@ export function deduplicationStep(store: Store): DrainStep {
   return {
     stage: 'draining',
     async pending(drain) {
-      const ends = holdsOf(store.tables).map(hold => (hold.isForKeys ? hold.untilMs : 0))
+      const ends = logPinsOf(store.tables).map(pin => (pin.isForKeys ? pin.untilMs : 0))
       const seconds = Math.ceil((Math.max(0, ...ends) - store.raft.timeMs()) / 1_000)
-      // A send that the fence rejects writes a hold too.
+      // A send that the fence rejects writes a pin too.
       if (seconds <= 0 || drain.state === 'drained' || drain.discards('keys')) return []
       const reason = `clients look up its keys for another ${seconds} s: wait, or use --discard keys`
       return [{ kind: 'deduplication windows', subject: '', count: 1, action: 'wait', reason }]

@@ -10,7 +10,7 @@ import { oldestReadable } from '../../metadata/trims.ts'
 import type { WholeLog } from '../../read/wholeLog.ts'
 import { backlogsText } from '../../retention/backlogReport.ts'
 import { keepsUnfinished, type PolicySettings } from '../../retention/diskPolicy.ts'
-import { firstHeld } from '../../retention/logPins.ts'
+import { firstPinned } from '../../retention/logPins.ts'
 import type { Loss, Losses } from '../../retention/losses.ts'
 import {
   type CountingHost,
@@ -96,7 +96,7 @@ export class TieredRetention {
     // R-H5: the latest point stays restorable.
     const needed = tieredEnds ? undefined : tiered.head?.point?.start
     const limit = Math.min(trim.position, needed ?? trim.position)
-    const held = firstHeld(this.#host.tables, node.timeMs())
+    const held = firstPinned(this.#host.tables, node.timeMs())
     let to = from
     for (const segment of tiered.segments) {
       if (segment.firstPosition !== to || to >= limit) break

@@ -2,7 +2,7 @@
 /** Sends with a new deduplication key bypass the handlers, and must still obey all their rules. */
 
 import t, { type Test } from 'tap'
-import { holdLog } from '../../../../src/broker/features/deduplication/pinLog.ts'
+import { pinLog } from '../../../../src/broker/features/deduplication/pinLog.ts'
 import type { Broker } from '../../../../src/broker/index.ts'
 import { type RemotingCommand, RequestCode, ResponseCode } from '../../../../src/protocol/index.ts'
 import { CLUSTER } from '../../../../src/store/index.ts'
@@ -56,7 +56,7 @@ class Jobs {
       if (code !== ResponseCode.SUCCESS) throw new Error(`${code} ${remark}`)
     }
     // A send's own hold is renewed on the general path whenever the clock passes a step.
-    await holdLog(
+    await pinLog(
       this.#broker.term,
       this.#broker.store,
       CLUSTER,
