@@ -28,7 +28,7 @@ export type Interest =
       readonly needs?: readonly { readonly size: number }[]
     }
 
-/** The bit of each kind in `CollectedChanges.kinds`. */
+/** The bit of each kind. */
 export const KIND_BITS = Object.fromEntries(
   ['arrivals', ...FLAGS, ...CHANGE_LISTS.map(({ name }) => name)].map((kind, i) => [kind, 1 << i])
 ) as Readonly<Record<ChangeKind, number>>
@@ -46,6 +46,7 @@ export class CollectedChanges implements Omit<Applied, keyof TableChanges> {
     values: false,
     logStart: false
   }
+  /** The `KIND_BITS` of the tables' changes. */
   kinds = 0
 
   /** Adds what the tables have collected. */

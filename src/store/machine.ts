@@ -398,13 +398,14 @@ export class Machine implements QueueChanges {
     const arrivals = this.#arrivals
     const changes = this.#changes
     changes.arrivals = arrivals
-    if (arrivals.length > 0) changes.kinds |= KIND_BITS.arrivals
     if (this.#tablesRan) changes.takeLists(this.#host.tables)
     this.#tablesRan = false
-    if (changes.kinds === 0) return
-    this.#changes = new CollectedChanges()
+    const kinds = changes.kinds | (arrivals.length > 0 ? KIND_BITS.arrivals : 0)
+    if (kinds === 0) return
+    // Most applies change only queues, and leave nothing to reset.
+    if (changes.kinds !== 0) this.#changes = new CollectedChanges()
     this.#arrivals = []
-    this.#host.applied(changes as CollectedChanges & Applied, changes.kinds)
+    this.#host.applied(changes as CollectedChanges & Applied, kinds)
     for (const queue of arrivals) queue.arrivedFrom = -1
   }
 }

@@ -124,6 +124,8 @@ export class OpenedStore implements StateMachine {
   #node: RaftNode | null = null
   #untrack: (() => void)[] = []
   #started = false
+  /** Whether the current apply may have raised the feature level. */
+  #haveValuesChanged = false
   #stopping: Promise<void> | null = null
 
   constructor(parts: StoreParts) {
@@ -178,6 +180,7 @@ export class OpenedStore implements StateMachine {
         delayLevelsMs: parts.delayLevelsMs,
         applied: (changes, kinds) => {
           if (changes.tables.logStart) clock.atTickEnd(() => this.#trimmer.check())
+          this.#haveValuesChanged ||= changes.tables.values
           events.applied.emit(changes, kinds)
         },
         queuesRemoved: removed => this.#checkpoints.queuesRemoved(removed)
@@ -349,7 +352,8 @@ export class OpenedStore implements StateMachine {
   apply(entries: Parameters<StateMachine['apply']>[0]): void {
     this.#machine.apply(entries)
     if (this.tables.diskValues.isUrgent) this.#checkpoints.runNow()
-    this.featureLevel.throwIfUnsupported()
+    if (this.#haveValuesChanged) this.featureLevel.throwIfUnsupported()
+    this.#haveValuesChanged = false
   }
 
   roleChanged(status: RaftStatus): void {

@@ -73,10 +73,10 @@ export function advanceLeaderCommit(s: RaftState, role: LeaderRole): void {
   commitTo(s, index)
   role.commitWaitTicks = 0
   role.committedEndBytes = s.log.locations.endAt(index)
-  changeCommitted(s, role)
+  if (role.change !== null) changeCommitted(s, role)
   checkRecovered(s)
   becomeReadyWhenApplied(s, role)
-  releaseWaitingReads(s, role)
+  if (role.waitingReads.length > 0) releaseWaitingReads(s, role)
   broadcastCommit(s, role)
 }
 

@@ -319,7 +319,7 @@ export class Raft implements RaftCore {
     if (s.role.kind === 'leader') advanceLeaderCommit(s, s.role)
     else if (s.role.kind === 'follower') followerStorageDone(s, s.role)
     checkRecovered(s)
-    if (s.role.kind === 'leader') tryTimeoutNow(s, s.role)
+    if (s.role.kind === 'leader' && s.role.transfer !== null) tryTimeoutNow(s, s.role)
   }
 
   #linkUp(peer: NodeId, hello: HelloFacts): void {

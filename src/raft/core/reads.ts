@@ -28,7 +28,7 @@ export function readIndex(s: RaftState, id: number): void {
 
 /** The first entry of this term is committed: all waiting reads share one round. */
 export function releaseWaitingReads(s: RaftState, role: LeaderRole): void {
-  if (role.waitingReads.length === 0 || s.commitIndex < role.ownFirstIndex) return
+  if (s.commitIndex < role.ownFirstIndex) return
   startRound(s, role, role.waitingReads.splice(0))
 }
 

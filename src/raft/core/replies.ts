@@ -70,7 +70,7 @@ function accepted(s: RaftState, role: LeaderRole, p: Progress, m: AppendReplyMes
   if (moved) advanceLeaderCommit(s, role)
   sendPending(s, role, p)
   sendCommitTo(s, role, p)
-  tryTimeoutNow(s, role)
+  if (role.transfer !== null) tryTimeoutNow(s, role)
 }
 
 /**

@@ -427,7 +427,9 @@ export class Appender implements ProposalSource {
   }
 
   #epochBaseOffset(topic: string, queueId: number): number {
-    return baseOffsetAfter(this.#proposed, this.#host.tables.epochs, topic, queueId)
+    const { epochs } = this.#host.tables
+    if (this.#proposed === null && epochs.current === null) return 0
+    return baseOffsetAfter(this.#proposed, epochs, topic, queueId)
   }
 
   #newCursor(topic: string): TopicCursor | AppendRejection {

@@ -2,7 +2,7 @@
 
 import { keyHash, topicSeed } from '../keyHash.ts'
 import type { StoredMessageView } from '../storedMessageView.ts'
-import { EVERY_MESSAGE_KEY, originOf } from './origin.ts'
+import { EVERY_MESSAGE_KEY, HOLDING_SEEDS, originOf } from './origin.ts'
 
 const SPACE = 0x20
 const ROLLBACK = 0xc
@@ -21,7 +21,7 @@ export function addKeys(
 ): void {
   const { bytes, physicalOffset, storeTimestamp, sysFlag } = message
   if ((sysFlag & ROLLBACK) === ROLLBACK) return
-  const origin = originOf(message, storedSeed)
+  const origin = HOLDING_SEEDS.includes(storedSeed) ? originOf(message, storedSeed) : null
   const seed = origin === null ? storedSeed : topicSeed(origin, storedSeed)
   if (origin !== null) {
     const hash = keyHash(seed, EVERY_MESSAGE, 0, EVERY_MESSAGE.length)

@@ -19,7 +19,8 @@ const REAL_TOPIC = Buffer.from(MessageProperty.REAL_TOPIC)
 const RETRY_TOPIC = Buffer.from(MessageProperty.RETRY_TOPIC)
 const RETRY = Buffer.from(RETRY_PREFIX)
 const NAMES = HOLDING_TOPICS.map(topic => Buffer.from(topic))
-const SEEDS = NAMES.map(name => topicSeed(name))
+/** The seeds of the topics in which messages await delivery. */
+export const HOLDING_SEEDS = NAMES.map(name => topicSeed(name))
 const range = new ByteRange()
 
 /**
@@ -28,7 +29,7 @@ const range = new ByteRange()
  * stored topic.
  */
 export function originOf(message: StoredMessageView, seed: number): Uint8Array | null {
-  const at = SEEDS.indexOf(seed)
+  const at = HOLDING_SEEDS.indexOf(seed)
   if (at < 0) return null
   const { bytes, propertiesStart: start, propertiesEnd: end } = message
   // A client can choose a topic name with the same seed.

@@ -6,6 +6,7 @@ import { isLightQueue } from '../../protocol/index.ts'
 import type { KeyValueStore } from '../database/keyValueStore.ts'
 import type { MessageInput } from '../messageInput.ts'
 import type { ReadableQueue } from '../read/readableQueue.ts'
+import { QuotaUsage } from './quotaUsage.ts'
 
 export interface LightQueueState {
   readonly name: string
@@ -83,6 +84,8 @@ export class LightQueues {
 
 /** Topics in which the last message of each key outlives retention. */
 export class CompactedTopics {
+  /** Bytes that last messages occupy in the log, by topic. */
+  readonly usage = new QuotaUsage()
   readonly #topics: ReadonlyMap<string, unknown>
 
   constructor(topics: ReadonlyMap<string, unknown> = new Map()) {

@@ -74,7 +74,7 @@ export class PullHolds {
     this.#rerun = rerun
     this.#accepts = true
     this.#store.onApplied(
-      { kinds: ['arrivals', 'lightArrivals'] },
+      { kinds: ['arrivals', 'lightArrivals'], needs: [this.#topics] },
       ({ arrivals, lightArrivals }) => {
         this.#polls.arrived(arrivals, this.#onArrival)
         if (this.#lightQueues > 0) this.#polls.arrived(lightArrivals, this.#onArrival)

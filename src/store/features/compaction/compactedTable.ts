@@ -8,7 +8,7 @@ import type { KeyValueChange, KeyValueStore } from '../../database/keyValueStore
 import { PackedChanges } from '../../database/packedChanges.ts'
 import type { TopicsView } from '../../metadata/topics.ts'
 import { CompactedTopics } from '../../state/optional.ts'
-import { QuotaUsage, type QuotaUsageView } from '../../state/quotaUsage.ts'
+import type { QuotaUsageView } from '../../state/quotaUsage.ts'
 import type { MergedChanges } from '../../state/table.ts'
 import { StoredMessageView } from '../../storedMessageView.ts'
 import { tagsHash } from '../../tagsCode.ts'
@@ -85,7 +85,6 @@ class Changes {
 }
 
 export class CompactedTable extends CompactedTopics implements CompactedView {
-  readonly usage = new QuotaUsage()
   readonly #topics: Map<string, Topic>
   /** Deleted topics that still have records. */
   readonly #deleted = new Set<Topic>()
