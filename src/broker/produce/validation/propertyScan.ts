@@ -57,7 +57,7 @@ const FIRST_OF_SENDER = SENT_BY_NAME[0]
 const FIRST_OF_DISPATCH = DISPATCH_NAME[0]
 /** First letter of _SYS_MSG_PRIORITY_ and __LITE_TOPIC. */
 const FIRST_OF_PRIORITY = PRIORITY_NAME[0]
-/** First letter of TRAN_MSG and TIMER_…. */
+/** First letter of TRAN_MSG, TTL and TIMER_…. */
 const FIRST_OF_T = TRANSACTION_NAME[0]
 /** Most messages have TAGS, which need not be compared with those names. */
 const SECOND_OF_TAGS = MessageProperty.TAGS.charCodeAt(1)
@@ -150,6 +150,7 @@ export class PropertyScan {
 
   /** Whether a pair may be SENT_BY or SENT_FOR. */
   #mayNameSender: boolean = false
+  #hasTtl: boolean = false
   /** Value of ONS_DELIVERY_TIME; empty if absent. */
   #onsTime = ''
   readonly #range = new ByteRange()
@@ -170,7 +171,7 @@ export class PropertyScan {
     this.lite.start = this.lite.end = 0
     this.dispatch = ''
     this.timers = null
-    this.#mayNameSender = false
+    this.#mayNameSender = this.#hasTtl = false
     this.#onsTime = ''
     if (length > PROPERTIES_BYTES_MAX) return false
     const end = from + length
@@ -218,8 +219,8 @@ export class PropertyScan {
       this.timers = new Map([[MessageProperty.TIMER_DELIVER_MS, this.#onsTime]])
       this.#select()
     }
-    if (!hasTtlInSeconds(language) || !this.#find(REQUESTER_NAME) || !this.#find(TTL_NAME))
-      return true
+    if (!this.#hasTtl || !hasTtlInSeconds(language)) return true
+    if (!this.#find(REQUESTER_NAME) || !this.#find(TTL_NAME)) return true
     const { start, end } = this.#range
     const seconds = parseLevel(this.bytes, start, end)
     if (!(seconds > 0)) return true
@@ -265,6 +266,7 @@ export class PropertyScan {
       this.lite.end = copiedTo + end - start
     } else if (startsWith(source, start, end, ONS_TIME_NAME))
       this.#onsTime = textTo(source, start + ONS_TIME_NAME.length + 1, end)
+    else if (startsWith(source, start, end, TTL_NAME)) this.#hasTtl = true
     else
       for (const { name, bytes } of TIMER_NAMES) {
         if (!startsWith(source, start, end, bytes)) continue

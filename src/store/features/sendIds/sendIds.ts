@@ -21,9 +21,13 @@ const RESERVE_FRACTION = 0.25
 /** Columns of a row. HIGHEST is the producer's highest sequence so far, PREVIOUS its last row. */
 const [PRODUCER, SEQUENCE, HIGHEST, PREVIOUS, POSITION, MESSAGES, COLUMNS] = [0, 1, 2, 3, 4, 5, 6]
 
+/** The account of the last send: a connection's sends arrive in runs. */
+let last = { account: '', hash: 0 }
+
 /** Changes a client's id into one of its account, by which every member knows its share. */
 export function bindSendId(id: { producerId: number; sequence: number }, account: string): void {
-  const hash = crc32(account)
+  if (account !== last.account) last = { account, hash: crc32(account) }
+  const { hash } = last
   id.producerId = 1 + ((id.producerId + hash + Math.floor(id.sequence / SEQUENCES)) % (2 ** 48 - 1))
   id.sequence = (1 + (hash % SHARES_MAX)) * SEQUENCES + (id.sequence % SEQUENCES)
 }
