@@ -9,6 +9,7 @@ import {
   pendingInstall,
   type RaftOptions,
   RaftStartError,
+  type RankReasons,
   readHardState
 } from '../raft/index.ts'
 import { WriteGate } from './append/writeGate.ts'
@@ -23,7 +24,7 @@ import { CHUNK_RECORDS } from './keys/indexChunk.ts'
 import { KeyIndex } from './keys/keyIndex.ts'
 import { StoreEvents } from './listeners.ts'
 import { skippableIndexOf } from './machine.ts'
-import { OpenedStore, RANK_REASONS } from './openedStore.ts'
+import { OpenedStore } from './openedStore.ts'
 import type { StoreOptions } from './options.ts'
 import { UNIT_BYTES } from './queues/consumeQueue.ts'
 import { BlockGeometry, QueueChecksums } from './queues/queueChecks.ts'
@@ -46,6 +47,13 @@ const SCRUB_BYTES_PER_SECOND = 8 * 1024 * 1024
 const DELAY_LEVEL_SECONDS = [
   1, 5, 10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1200, 1800, 3600, 7200
 ]
+
+/** What the ranks of `OpenedStore.rank` stand for. */
+export const RANK_REASONS: RankReasons = {
+  unfit: 'no name server lists this node, so clients cannot find it',
+  limited: 'this node is still indexing tiered storage',
+  refusal: id => `clients would not find ${id}, which no name server lists: see its namesrvAddr`
+}
 
 /**
  * Opens the store in `options.directory`, which is created if missing, and the Raft node on top of

@@ -6,7 +6,6 @@ import {
   type RaftNode,
   type RaftStatus,
   Rank,
-  type RankReasons,
   type SavedState,
   type StateMachine,
   type StopOptions
@@ -19,7 +18,6 @@ import { OffsetCommits } from './append/offsetCommits.ts'
 import { Checkpoints } from './checkpoint/checkpoint.ts'
 import { DERIVED_NAMES } from './checkpoint/restore.ts'
 import { dumpState } from './checkpoint/stateDump.ts'
-import type { StoreCounters } from './counters.ts'
 import { FeatureLevel } from './featureLevel.ts'
 import { type FeatureLookups, featuresOf } from './features.ts'
 import { Machine } from './machine.ts'
@@ -32,64 +30,26 @@ import { ReadableQueues } from './read/readableQueues.ts'
 import { Reader } from './read/reader.ts'
 import type { StoreReaderHost } from './read/readerHost.ts'
 import { WholeLog } from './read/wholeLog.ts'
-import { type DerivedDamage, DerivedRepair } from './repair/derivedRepair.ts'
-import { Scrubber, type ScrubStatus } from './repair/scrubber.ts'
+import { DerivedRepair } from './repair/derivedRepair.ts'
+import { Scrubber } from './repair/scrubber.ts'
 import { StateIntegrity } from './repair/stateIntegrity.ts'
 import { dropIfHidden, type Loss, Losses } from './retention/losses.ts'
 import { Retention } from './retention/retention.ts'
 import { Trimmer } from './retention/trimmer.ts'
 import { lossesOfTopic } from './retention/unconsumed.ts'
 import { WriteOffs } from './retention/writeOffs.ts'
+import type { StoreRuntime, TieredRuntime } from './runtime.ts'
 import { Pressure } from './state/table.ts'
 import { StoreClock } from './storeClock.ts'
 import type { StoreParts } from './storeParts.ts'
 import { encodeCommand } from './tables/commandCodec.ts'
 import type { SendPosition } from './tables/sendIdCodec.ts'
 import type { Tables } from './tables/tables.ts'
-import type { TieredStatus, TieredStore } from './tieredService.ts'
+import type { TieredStore } from './tieredService.ts'
 
 const STOP_GRACE_MS = 3_000
 /** Unwritten values get a quarter of the share `state`. More only makes checkpoints longer. */
 const UNWRITTEN_VALUE_BYTES_MAX = 24 * 1024 * 1024
-
-/** What the ranks of `OpenedStore.rank` stand for. */
-export const RANK_REASONS: RankReasons = {
-  unfit: 'no name server lists this node, so clients cannot find it',
-  limited: 'this node is still indexing tiered storage',
-  refusal: id => `clients would not find ${id}, which no name server lists: see its namesrvAddr`
-}
-
-export interface StoreRuntime {
-  /** Used fraction of the disk that holds the directory, 0…1. */
-  diskRatio: number
-  diskFull: boolean
-  /** Range of the log, in bytes. */
-  logStartPosition: number
-  logEndPosition: number
-  appliedIndex: number
-  /** Last entry whose derived state is on the disk. */
-  checkpointIndex: number
-  queueCount: number
-  pendingSends: number
-  pendingBytes: number
-  indexRuns: number
-  /** Damaged derived files: being rebuilt, or rebuilt since the start. */
-  damage: DerivedDamage
-  scrub: ScrubStatus
-  /** The errors for which writes are being retried; null where they succeed. */
-  writeErrors: { log: unknown; checkpoints: unknown }
-  counters: StoreCounters
-}
-
-/** The state of tiered storage on this member. */
-export interface TieredRuntime {
-  /** null if this member has no bucket. */
-  readonly status: TieredStatus | null
-  /** Bytes in tiered storage that this member's queues and key index do not cover yet. */
-  readonly unindexedBytes: number
-  /** The reason why the leader cannot free disk space; null if it can, or does not need to. */
-  readonly blocker: string | null
-}
 
 export class OpenedStore implements StateMachine {
   readonly tables: Tables

@@ -46,9 +46,9 @@ export type AppendFailure = 'timeout' | 'notLeader' | 'notStarted'
  * `notLeader`: this node is not the leader, or not ready yet (R-E9). `busy`: too many bytes or
  * sends are pending, derived state lags, or the `WriteGate` is closed. `diskFull`: above
  * `diskFullPercent`. `tooLarge`: the message or batch exceeds an entry, or a field exceeds its
- * limit. `illegal`: negative queue id, empty topic, a host of the wrong length, or light message queues in a store without them. `topicDeleted`:
- * a deletion of the topic is pending, and it has not been recreated. `stopped`: the store is
- * shutting down.
+ * limit. `illegal`: negative queue id, empty topic, a host of the wrong length, or light message
+ * queues in a store without them. `topicDeleted`: a deletion of the topic is pending, and it has
+ * not been recreated. `stopped`: the store is shutting down.
  */
 export type AppendRejection =
   'notLeader' | 'busy' | 'diskFull' | 'tooLarge' | 'illegal' | 'topicDeleted' | 'stopped'

@@ -34,6 +34,7 @@ import {
   CommandBatch,
   type CommandWaiter,
   MessageBatch,
+  notifySafely,
   Slab
 } from './batch.ts'
 import { CommitTimeout, TIMEOUT_CHECK_MS } from './commitTimeout.ts'
@@ -325,8 +326,8 @@ export class Appender implements ProposalSource {
     this.#linger.responding(this.#pendingSends)
     this.#release(batch)
     this.#releaseBytes(batch)
-    this.#notifySafely(() => batch.stored())
-    this.#notifySafely(() => batch.commandsApplied(results))
+    notifySafely(this.#host, () => batch.stored())
+    notifySafely(this.#host, () => batch.commandsApplied(results))
     this.#notifyIdle()
   }
 
@@ -511,19 +512,7 @@ export class Appender implements ProposalSource {
   #fail(batch: MessageBatch | CommandBatch, reason: AppendFailure): void {
     this.#host.counters.putFailed += batch.waiting
     this.#release(batch)
-    this.#notifySafely(() => batch.failed(reason))
-  }
-
-  /** Waiters are caller code. If one throws, log the error and keep notifying the rest. */
-  #notifySafely(notify: () => void): void {
-    for (;;) {
-      try {
-        notify()
-        return
-      } catch (error) {
-        this.#host.waiterFailed(error)
-      }
-    }
+    notifySafely(this.#host, () => batch.failed(reason))
   }
 
   #isIdle(): boolean {

@@ -318,6 +318,21 @@ export class MessageBatch extends PendingEntry implements Proposal {
   }
 }
 
+/** Waiters are caller code. If one throws, this reports the error and notifies the rest. */
+export function notifySafely(
+  host: { waiterFailed(error: unknown): void },
+  notify: () => void
+): void {
+  for (;;) {
+    try {
+      notify()
+      return
+    } catch (error) {
+      host.waiterFailed(error)
+    }
+  }
+}
+
 function notifyStored(waiter: AppendWaiter, late: boolean): void {
   if (late) waiter.storedLate?.()
   else waiter.stored()

@@ -13,7 +13,7 @@ import { type Merged, STAND_INS, TABLES, tablesOf } from './tableList.ts'
 const UNCHANGED: CommandResult = Object.freeze({ changed: false, granted: Object.freeze([]) })
 const CHANGED: CommandResult = Object.freeze({ changed: true, granted: Object.freeze([]) })
 
-/** The store was opened without a feature that it needs. It must stop, or it would lose messages. */
+/** The store lacks a feature that it needs. It must stop, or it would lose messages. */
 export class MissingFeatureError extends Error {
   override readonly name = 'MissingFeatureError'
 

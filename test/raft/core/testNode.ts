@@ -21,7 +21,7 @@ import {
   type Truncation
 } from '../../../src/raft/core/index.ts'
 import { RaftState } from '../../../src/raft/core/state.ts'
-import { RANK_REASONS } from '../../../src/store/openedStore.ts'
+import { RANK_REASONS } from '../../../src/store/openStore.ts'
 import type { Invariants, TestEntry } from './invariants.ts'
 
 export type AppendOwn = Extract<Effect, { kind: 'appendOwn' }>
