@@ -27,6 +27,11 @@ const REQUIREMENTS: Readonly<Record<string, Requirement>> = {
       settings.part !== 'member' && values.brokerRole !== 'ASYNC_MASTER' && 'brokerRole'
   },
   sqlFilter: { keys: ['enablePropertyFilter'] },
+  delivery: {
+    values: ['leasedGroups', 'messageRequestMode'],
+    other: ({ config }) =>
+      config.values.defaultMessageRequestMode === 'POP' && 'defaultMessageRequestMode'
+  },
   cron: { values: ['repeatingJobs'] },
   clusterMetadata: { other: broker => otherGroups(broker).length > 0 && 'a second broker group' },
   drain: { other: broker => ownRecord(broker).state !== 'active' && 'the state of this group' },

@@ -1,7 +1,7 @@
 /** The files that put the core and the features together. Paths are below `src`. */
 export const LISTS = [
   ...['broker/broker.ts', 'broker/features.ts', 'broker/open.ts', 'broker/index.ts'],
-  ...['store/tables/tableList.ts', 'store/index.ts', 'store/parts.ts']
+  ...['store/tables/tableList.ts', 'store/features.ts', 'store/index.ts', 'store/parts.ts']
 ]
 
 /** Returns the optional feature to which a file below `src` belongs; null for any other file. */

@@ -23,6 +23,7 @@ export function undeletableText(backlog: { topic: string; group: string } | null
 }
 
 function lastValuesText({ store }: Needs): string {
+  if (!store.tables.compacted.isUsed) return ''
   const { total } = store.tables.compacted.usage
   const { startPosition, committedPosition } = store.raft.log
   if (2 * total <= committedPosition - startPosition) return ''

@@ -1,4 +1,4 @@
-// tier: thorough
+// tier: thorough (simulates clusters)
 import t from 'tap'
 import { coreOnly } from './coreOnly.ts'
 import { runSeed } from './run.ts'

@@ -186,8 +186,8 @@ export class Checker {
         if (process?.alive !== true) return
         this.#apply(member, entries, store)
         if (entries.some(({ kind }) => kind === EntryKind.configuration)) this.countClockJumps()
-        // A retry is stored again if its first copy is damaged or deleted.
-        if (member.harmedMs !== Number.NEGATIVE_INFINITY) return
+        // A retry is stored again if its first copy is damaged or deleted, or without send ids.
+        if (member.harmedMs !== Number.NEGATIVE_INFINITY || isCoreOnly(member.store!)) return
         for (const entry of entries) {
           const found = once.applied(entry, (store as unknown as Store).tables.trim.position)
           if (found !== null) this.#o.violation(found)
@@ -439,6 +439,10 @@ export class Checker {
   }
 }
 
+function isCoreOnly({ tables }: Store): boolean {
+  return 'isCoreOnly' in tables && tables.isCoreOnly === true
+}
+
 /** All replicated state in one text, the same for the same state. */
 export function stateText(store: Store): string {
   const { tables } = store
@@ -449,6 +453,7 @@ export function stateText(store: Store): string {
       const ends = store.queues.queueIds(topic).map(id => [id, store.queues.maxOffset(topic, id)])
       return [topic, ends]
     })
+  if (isCoreOnly(store)) return JSON.stringify([queues, plain(tables, true)])
   // The totals of compacted topics are those of each member's own last checkpoint.
   const state = plain(
     { ...tables, compacted: [...tables.compacted.topics()].sort(compareText) },

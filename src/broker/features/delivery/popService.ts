@@ -41,6 +41,7 @@ const MEMORY_WAIT_MS = 2_000
  * `DeliveryMode`.
  */
 export class PopService implements Feature<DeliveryContext> {
+  readonly name = 'delivery'
   readonly #broker: DeliveryContext
   /** Running pops by group. */
   readonly #running = new QuotaUsage()
