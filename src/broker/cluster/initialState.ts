@@ -1,4 +1,5 @@
 import { backoffMs, pause, reasonOf, settlesWithin } from '../../platform/index.ts'
+import { SystemTopic } from '../../protocol/index.ts'
 import { CLUSTER } from '../../store/index.ts'
 import type { Feature } from '../core/feature.ts'
 import type { LeaderTerm } from '../core/leaderTerm.ts'
@@ -38,7 +39,8 @@ async function createInitialState(
 ): Promise<void> {
   const continues = (): boolean => term.isActive && !broker.admission.isStopping
   for (let retries = 0; continues(); retries++) {
-    const isCreated = await ensureInitialState(broker, term, features).then(
+    const { topics } = broker
+    const attempt = ensureInitialState(broker, term, features).then(
       () => true,
       (error: unknown) => {
         broker.logger.warn('LMQ3010: Failed to create the system topics; retrying', {
@@ -47,6 +49,9 @@ async function createInitialState(
         return false
       }
     )
+    if (topics.find(SystemTopic.SELF_TEST) === undefined) topics.initializing = attempt
+    const isCreated = await attempt
+    if (topics.initializing === attempt) topics.initializing = null
     if (continues()) broker.registration.registerNow()
     if (isCreated) return
     await pause(broker.platform.clock, backoffMs(retries, RETRY_MIN_MS, RETRY_MAX_MS))

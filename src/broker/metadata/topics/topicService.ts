@@ -98,6 +98,8 @@ export function isLiteParent(topic: TopicSettings | undefined): boolean {
 export class TopicService {
   /** Null if this broker does not know the topics of other groups. */
   placements: TopicPlacements | null = null
+  /** Resolves when a new group has tried to create its system topics; null at other times. */
+  initializing: Promise<unknown> | null = null
   readonly #broker: Needs
   readonly #store: Store
   readonly #register: (topic: string) => Promise<void>
@@ -288,6 +290,8 @@ export class TopicService {
     sysFlag: number,
     client: string
   ): Promise<TopicSettings | null> {
+    // Producers that knew an earlier broker at this address send before the template exists.
+    if (this.initializing !== null) await this.initializing
     const present = this.find(topic)
     if (present !== undefined) return await this.ensure(present)
     const parent = this.find(template)
