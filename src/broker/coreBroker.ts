@@ -49,7 +49,7 @@ const HEARTBEAT_WINDOW_MS = 35_000
 type Opened =
   'platform' | 'logger' | 'config' | 'secrets' | 'server' | 'client' | 'address' | 'storeHost'
 
-/** Everything that `openServer` and `openParts` prepare for a broker. */
+/** Everything that `openWith` prepares for a broker. */
 export interface BrokerParts extends Pick<CoreContext, Opened> {
   readonly store: WritableStore
   /** Stops the broker permanently. */

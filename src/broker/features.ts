@@ -131,7 +131,7 @@ export function createFeatures(broker: Whole, fail: (reason: string) => void): F
     // produce
     new RepeatedSends(broker, sends),
     copies ?? {},
-    { send: divertedSends(broker, sends.validator) },
+    { name: 'forwarding', send: divertedSends(broker, sends.validator) },
     { send: steeredSends(broker.gate) },
     { send: new CompactedSends(broker) },
     // Precedes the stages that record a message's queue in its properties.

@@ -248,7 +248,7 @@ function openStoreFor(
     platform,
     logger,
     ...options.adapters,
-    ...{ coreOnly },
+    coreOnly,
     directory: settings.rootDirectory,
     raft: {
       group: settings.raftGroup,

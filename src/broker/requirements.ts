@@ -23,6 +23,7 @@ const REQUIREMENTS: Readonly<Record<string, Requirement>> = {
   migration: { keys: ['rocketmqMaster'], values: ['source'] },
   sites: { keys: ['siteWitness'] },
   slaves: {
+    keys: ['raftJoin', 'enableSlaveActingMaster'],
     other: ({ config: { settings, values } }) =>
       settings.part !== 'member' && values.brokerRole !== 'ASYNC_MASTER' && 'brokerRole'
   },
@@ -35,6 +36,10 @@ const REQUIREMENTS: Readonly<Record<string, Requirement>> = {
   cron: { values: ['repeatingJobs'] },
   clusterMetadata: { other: broker => otherGroups(broker).length > 0 && 'a second broker group' },
   drain: { other: broker => ownRecord(broker).state !== 'active' && 'the state of this group' },
+  forwarding: {
+    other: ({ store }) =>
+      [...store.tables.topics.values()].some(each => each.successor) && 'a moved topic'
+  },
   staticTopics: {
     other: ({ store }) => [...store.tables.topics.values()].some(isStatic) && 'a static topic'
   }

@@ -23,8 +23,7 @@ export function undeletableText(backlog: { topic: string; group: string } | null
 }
 
 function lastValuesText({ store }: Needs): string {
-  if (!store.tables.compacted.isUsed) return ''
-  const { total } = store.tables.compacted.usage
+  const total = store.tables.compacted.keptBytes
   const { startPosition, committedPosition } = store.raft.log
   if (2 * total <= committedPosition - startPosition) return ''
   return `. The log is full of last values of compacted topics (${bytesText(total)}), which are never deleted: add disk space, or delete such a topic`

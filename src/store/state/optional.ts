@@ -100,6 +100,11 @@ export class CompactedTopics {
     return this.#topics.size > 0 && this.#topics.has(topic)
   }
 
+  /** Size of the last values, in bytes. */
+  get keptBytes(): number {
+    return 0
+  }
+
   /** Number of changes that are not in the state database yet. */
   get unwritten(): number {
     return 0

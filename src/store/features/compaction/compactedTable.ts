@@ -47,6 +47,7 @@ export interface LastRef {
 export interface CompactedView {
   /** Bytes that last messages occupy in the log, by topic. Includes values awaiting delivery. */
   readonly usage: QuotaUsageView
+  readonly keptBytes: number
   /** Bytes of values that `usage` does not count yet. */
   readonly unwrittenBytes: number
   /** Whether sends to compacted topics must wait for a checkpoint. */
@@ -111,6 +112,10 @@ export class CompactedTable extends CompactedTopics implements CompactedView {
   /** Returns the id in the topic's records; undefined if it is not compacted. */
   idOf(topic: string): number | undefined {
     return this.#topics.get(topic)?.id
+  }
+
+  override get keptBytes(): number {
+    return this.usage.total
   }
 
   override get unwritten(): number {
