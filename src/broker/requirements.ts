@@ -1,5 +1,5 @@
 /** What a configuration or a log can require. A broker that lacks such a feature does not run. */
-import { isStatic } from '../store/index.ts'
+import { isStatic, TEXT_VALUES, ValueMap } from '../store/index.ts'
 import { otherGroups, ownRecord } from './cluster/registration/storedGroups.ts'
 import type { CoreContext } from './core/context.ts'
 import type { Feature } from './core/feature.ts'
@@ -45,7 +45,7 @@ const REQUIREMENTS: Readonly<Record<string, Requirement>> = {
   }
 }
 
-/** Returns the feature that rejects the start, or later calls `fail`, if a required one is missing. */
+/** Returns the feature that rejects the start, or later calls `fail`, if one is missing. */
 export function requirements(
   broker: CoreContext,
   features: readonly Feature<never>[],
@@ -59,7 +59,9 @@ export function requirements(
     for (const [name, { keys, values, other }] of missing) {
       const cause =
         keys?.find(key => config.values[key]) ??
-        (values?.some(each => store.tables.values(each).size > 0) ? 'the log' : other?.(broker))
+        (values?.some(each => new ValueMap(each, TEXT_VALUES).size(store.tables) > 0)
+          ? 'the log'
+          : other?.(broker))
       if (cause) report(`${cause} requires the feature ${name}, which this build lacks`)
     }
   }

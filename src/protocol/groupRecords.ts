@@ -14,8 +14,8 @@ export const ENCODED_STATES = ['active', 'drained', 'fenced', 'empty', 'removed'
 const RECORD = /^(\d{1,15}) (\w+) (.{1,255})$/
 
 /**
- * A `read-only` group is so in routes. A `draining` one also rejects sends, and a `drained` one also
- * has nothing pending. A `removed` one keeps a record to outdate older copies.
+ * Routes show a `read-only` group so. A `draining` one also rejects sends, and a `drained` one
+ * also has nothing pending. A `removed` one keeps a record to outdate older copies.
  */
 export type GroupState = (typeof GROUP_STATES)[number]
 

@@ -40,7 +40,9 @@ export class FeatureLevel {
     return Math.max(0, ...Array.from(RAISED.keys(this.#host.tables), Number))
   }
 
-  /** The highest level that all members support, as far as this one has been in contact with them. */
+  /**
+   * The highest level that all members support, as far as this one has been in contact with them.
+   */
   get supported(): number {
     let level = FEATURE_LEVEL_MAX
     while (level > BASE_LEVEL && this.#outdated(level).length > 0) level--

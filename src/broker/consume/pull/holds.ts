@@ -128,8 +128,7 @@ export class PullHolds {
     const { topic, queueId } = arrival
     const waiting = this.#topics.get(topic)?.get(queueId)
     if (waiting === undefined) return
-    const { isEmpty } = this.#store.tables.gaps
-    const end = isEmpty ? arrival.maxOffset : offsetAfter(this.#store, arrival, arrival.maxOffset)
+    const end = offsetAfter(this.#store, arrival, arrival.maxOffset)
     for (const pull of waiting) {
       if (end <= pull.offset) continue
       const matches = this.#polls.matches(pull, arrival)

@@ -28,7 +28,7 @@ import type { QueuePart, ReadQueue } from '../../core/consumeHooks.ts'
 import type { Handle, Handlers } from '../../core/handler.ts'
 import { flowOf, quotaResponse } from '../../core/metering.ts'
 import { differingSubscribers, isCommitOfMember } from '../../metadata/clients/index.ts'
-import { PullOffsets } from '../../metadata/offsets/index.ts'
+import { hasForked, PullOffsets } from '../../metadata/offsets/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { PullChecks } from './checks.ts'
 import { MemberLag } from './lag.ts'
@@ -378,8 +378,7 @@ export class PullPath {
     this.#head.offsetDelta = null
     if (part !== null) Object.assign(this.#head, part.clientPositions(this.#head, pull.offset))
     const { stats, platform, store } = this.#broker
-    const hasForked = store.tables.epochs.current !== null
-    let translated = hasForked ? this.#offsets.toClient(pull, this.#head, result) : null
+    let translated = hasForked(store) ? this.#offsets.toClient(pull, this.#head, result) : null
     // Our client finds brokers by their name, and compares offset ids.
     if (result !== null && result.bytes > 0 && pull.language !== OWN_LANGUAGE)
       translated = this.servingHost.rewrite(translated ? [translated] : result.chunks) ?? translated

@@ -29,7 +29,8 @@ function delayedSends({ config }: ScheduleContext): SendStage {
         : null,
     prepare(message) {
       const levels = config.settings.delayLevelsMs.length
-      if (levels === 0 || (message.selectors & Selector.transaction) !== 0) return null
+      // A half message is already in its internal topic, whatever its delay.
+      if (levels === 0 || message.holdingQueueId >= 0) return null
       const queueId = Math.min(message.properties.delayLevel, levels) - 1
       return message.holdIn(SystemTopic.SCHEDULE, queueId) ? null : ILLEGAL
     }

@@ -146,7 +146,9 @@ export class DrainService implements Feature<AdminContext> {
     }
   }
 
-  /** Whether the other groups may take this one for drained, although something is pending again. */
+  /**
+   * Whether the other groups may take this one for drained, although something is pending again.
+   */
   get #isUnpublished(): boolean {
     const { state, version } = ownRecord(this.#broker)
     return state === 'draining' && UNPUBLISHED.get(this.#broker.store.tables, '') === version

@@ -13,8 +13,12 @@ import type { DrainStep } from './step.ts'
 
 const JOBS = 'recurring jobs'
 
+export function featureSteps(store: Store): DrainStep[] {
+  return [deduplicationStep(store), transactionsStep(store), recurringJobsStep(store)]
+}
+
 /** Returns the step that waits for deduplication keys. Their hashes name no group to move to. */
-export function deduplicationStep(store: Store): DrainStep {
+function deduplicationStep(store: Store): DrainStep {
   return {
     stage: 'draining',
     async pending(drain) {
@@ -28,8 +32,8 @@ export function deduplicationStep(store: Store): DrainStep {
   }
 }
 
-/** Returns the step that waits for transactions. A producer ends one by its position in this log. */
-export function transactionsStep(store: Store): DrainStep {
+/** Returns the step that waits for transactions. A producer ends one by its position here. */
+function transactionsStep(store: Store): DrainStep {
   return {
     stage: 'draining',
     async pending() {
@@ -41,7 +45,7 @@ export function transactionsStep(store: Store): DrainStep {
 }
 
 /** Returns the step that moves recurring jobs with their next tick. */
-export function recurringJobsStep(store: Store): DrainStep {
+function recurringJobsStep(store: Store): DrainStep {
   return {
     stage: 'draining',
     async pending() {

@@ -4,7 +4,7 @@ import type { CompletionService } from '../completion/index.ts'
 import type { TimerService } from '../timers/index.ts'
 import { stepObserver } from './atomicSteps.ts'
 import { DrainService } from './drainService.ts'
-import { deduplicationStep, recurringJobsStep, transactionsStep } from './featureSteps.ts'
+import { featureSteps } from './featureSteps.ts'
 import { movedMessages } from './movedMessages.ts'
 import { movedOwners } from './owners.ts'
 import { scheduledStep } from './scheduledStep.ts'
@@ -17,13 +17,10 @@ export function drain(
   timers: TimerService,
   completions: CompletionService
 ): Feature<AdminContext>[] {
-  const { store } = broker
   const topics = new TopicsStep(broker)
   const owners = movedOwners(broker)
   const service = new DrainService(broker, [
-    deduplicationStep(store),
-    transactionsStep(store),
-    recurringJobsStep(store),
+    ...featureSteps(broker.store),
     scheduledStep(broker, timers),
     topics,
     owners

@@ -1,13 +1,13 @@
 import { RequestCode, ResponseCode, requestOf, response } from '../../../protocol/index.ts'
 import { CLUSTER } from '../../../store/index.ts'
-import type { AdminContext } from '../../admin/context.ts'
+import type { CoreContext } from '../../core/context.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { Drain, DrainStep } from './step.ts'
 
 const NAMES_PER_REQUEST = 1_000
 
 /** Hands over the owners of topics and groups. Otherwise their next user would be charged. */
-export function movedOwners(broker: AdminContext): DrainStep & Feature<AdminContext> {
+export function movedOwners(broker: CoreContext): DrainStep & Feature {
   async function move(drain: Drain): Promise<void> {
     for (const kind of ['topics', 'groups'] as const) {
       const all = [...(broker.quotas.storage?.[kind].all ?? [])]

@@ -16,7 +16,9 @@ import { forwardToOwner } from './forward.ts'
 /** A paused send is rejected before its producer's default timeout of 3 s, ms. */
 const PAUSED_MS_MAX = 2_000
 
-/** Makes sends wait while their topic is paused, and follow it once it has moved to another group. */
+/**
+ * Makes sends wait while their topic is paused, and follow it once it has moved to another group.
+ */
 export function divertedSends(
   broker: ForwardingContext,
   { stages, properties }: SendValidator

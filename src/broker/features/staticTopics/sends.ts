@@ -81,8 +81,7 @@ export class StaticSends implements SendStage {
 function toLogical(queueId: number, segment: Segment): ResponseRewrite {
   return send => {
     send.queueId = queueId
-    // Producers end a transaction with the half message's own offset.
-    if (send.transactionId !== null) return
+    if (send.needsOwnOffset) return
     send.queueOffset = hasLogicalOffset(segment) ? logicalOffset(segment, send.queueOffset) : -1
   }
 }

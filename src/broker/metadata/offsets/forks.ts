@@ -20,7 +20,7 @@ export function offsetAfter(
   { topic, queueId }: QueueRef,
   units: number
 ): number {
-  return tables.gaps.of(topic, queueId).offsetOf(units)
+  return tables.gaps.isEmpty ? units : tables.gaps.of(topic, queueId).offsetOf(units)
 }
 
 /** Returns the number of a light message queue's messages before an offset. */

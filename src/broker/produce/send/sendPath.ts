@@ -192,9 +192,7 @@ export class SendPath implements BatchSender {
     if (rejection !== null) return this.responses.rejection(rejection, header.version)
     const message = validator.input(topic, header, bornHost, body)
     const waiter = new SendWaiter(this, target.connection, header, message, storedBytes(message))
-    waiter.queueId = validator.message.queueId
-    waiter.transactionId = validator.message.transactionId
-    if (header.version >= Version.V5_0_0) waiter.recallHandle = validator.message.recallHandle
+    waiter.describe(validator.message, header.version)
     if (!this.arrived(waiter, target)) return this.responses.rejected('busy', header.version)
     const { append } = target
     let rejected =

@@ -1,6 +1,12 @@
-import type { SendHeader, SendId, SendResponse } from '../../../protocol/index.ts'
+import {
+  type SendHeader,
+  type SendId,
+  type SendResponse,
+  Version
+} from '../../../protocol/index.ts'
 import type { Connection, RequestHead } from '../../../remoting/index.ts'
 import type { AppendFailure, AppendWaiter, BatchAppendWaiter } from '../../../store/index.ts'
+import type { NewMessage } from '../validation/newMessage.ts'
 
 /** A send may linger for a quarter of its producer's think time, which hardly slows that down. */
 const LINGER_SHIFT = 2
@@ -73,6 +79,18 @@ export class SendWaiter implements AppendWaiter, SendResponse, RequestHead {
     this.topic = stored.topic
     this.queueId = this.storedQueueId = stored.queueId
     this.bytes = bytes
+  }
+
+  /** Copies what the stages have decided about the message. `version` is the client's. */
+  describe({ queueId, transactionId, recallHandle }: NewMessage, version: number): void {
+    this.queueId = queueId
+    this.transactionId = transactionId
+    if (version >= Version.V5_0_0) this.recallHandle = recallHandle
+  }
+
+  /** Whether it is a half message, with whose own offset the producer ends its transaction. */
+  get needsOwnOffset(): boolean {
+    return this.transactionId !== null
   }
 
   /** Number of messages that this send stores. */

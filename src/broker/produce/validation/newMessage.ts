@@ -1,4 +1,5 @@
 import { MessageProperty, type Sender, type SendHeader } from '../../../protocol/index.ts'
+import { isHalf } from './messageType.ts'
 import { type PropertyScan, pairText, Selector } from './propertyScan.ts'
 
 /** Determines which properties of a message are honored. */
@@ -34,7 +35,7 @@ export const IN_CHOSEN_QUEUE: Rules = {
   dispatches: false
 }
 
-/** The message that is being checked. One object serves all messages, so stages must not keep it. */
+/** The message that is being checked. One object serves all, so stages must not keep it. */
 export class NewMessage {
   readonly properties: PropertyScan
   bodyBytes = 0
@@ -60,6 +61,24 @@ export class NewMessage {
 
   constructor(properties: PropertyScan) {
     this.properties = properties
+  }
+
+  /** Forgets the previous message. The properties of the next one are scanned. */
+  begin(rules: Rules, sender: Sender | null, header: SendHeader | null): void {
+    this.rules = rules
+    this.sender = sender
+    this.header = header
+    this.selectors = this.properties.selectors === 0 ? 0 : this.#selected(rules, header)
+    this.holdingQueueId = this.lmqNamesAt = -1
+    this.transactionId = this.recallHandle = null
+  }
+
+  /** Returns the selectors of the scanned properties that count for this kind of message. */
+  #selected({ delays, priority }: Rules, header: SendHeader | null): number {
+    let { selectors } = this.properties
+    if (header === null || !isHalf(header, this.properties)) selectors &= ~Selector.transaction
+    if (priority === 'kept') selectors &= ~Selector.priority
+    return delays ? selectors : selectors & ~(Selector.delayLevel | Selector.timer)
   }
 
   /** Whether it is a delayed, timer or half message. */

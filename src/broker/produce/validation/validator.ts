@@ -17,9 +17,9 @@ import type { AccountUsage } from '../../core/metering.ts'
 import { LimitReachedError, PlacementError, queueCount } from '../../metadata/topics/index.ts'
 import type { ProduceContext } from '../context.ts'
 import { NO_STAGES, SendStages, type TopicStages } from '../stages.ts'
-import { isHalf, typeProblem } from './messageType.ts'
+import { typeProblem } from './messageType.ts'
 import { NewMessage, type Rules } from './newMessage.ts'
-import { encodePair, PropertyScan, Selector } from './propertyScan.ts'
+import { encodePair, PropertyScan } from './propertyScan.ts'
 import { forbidden, ILLEGAL, type SendRejection, unsupported } from './rejection.ts'
 
 type Needs = Pick<
@@ -31,7 +31,6 @@ const HOST_BITS_V6 = MessageSysFlag.bornHostV6 | MessageSysFlag.storeHostV6
 const IPV6_HOST_BYTES = 20
 const PERCENT = 0x25
 const SENT_FOR_NAME = Buffer.from(`${SENT_FOR}\u0001`)
-const DEFERRING = Selector.delayLevel | Selector.timer
 const EMPTY = Buffer.alloc(0)
 
 /** Settings that the producer of the first message requests for a new topic. */
@@ -243,20 +242,15 @@ export class SendValidator {
     sender: Sender | null = null,
     header: SendHeader | null = null
   ): SendRejection | null {
-    const { properties, message } = this
+    const { message } = this
     const { topicName } = topic
     // A retry keeps the account of its original sender.
     const isRetry = topicName.charCodeAt(0) === PERCENT && isGroupTopic(topicName)
     if (sender !== null && !isRetry && !this.nameSender(sender.user, usage)) return ILLEGAL
     this.#account = usage?.name
-    message.rules = rules
-    message.sender = sender
-    message.header = header
-    message.selectors = properties.selectors === 0 ? 0 : this.#selectors(rules, header)
+    message.begin(rules, sender, header)
     message.storedTopic = topicName
     message.queueId = requestedQueue >= 0 ? requestedQueue : this.queueOf(topic, requestedQueue)
-    message.holdingQueueId = message.lmqNamesAt = -1
-    message.transactionId = message.recallHandle = null
     const stages = this.stages.of(topic)
     const isPlain = message.selectors === 0 && stages === NO_STAGES
     const checksType = rules.checksType && this.#broker.config.values.enableTopicMessageTypeCheck
@@ -266,14 +260,6 @@ export class SendValidator {
       (checksType ? this.#typeRejection(topic) : null) ??
       (isPlain ? null : this.#pass('prepare', topic, stages))
     )
-  }
-
-  /** Returns the selectors of the scanned properties that count for this kind of message. */
-  #selectors({ delays, priority }: Rules, header: SendHeader | null): number {
-    let { selectors } = this.properties
-    if (header === null || !isHalf(header, this.properties)) selectors &= ~Selector.transaction
-    if (priority === 'kept') selectors &= ~Selector.priority
-    return delays ? selectors : selectors & ~DEFERRING
   }
 
   /** Calls one hook of the message's stages, until one of them rejects it. */

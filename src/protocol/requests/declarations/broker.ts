@@ -251,7 +251,9 @@ export const brokerRequests = {
     fields: { key: text },
     body: SettingsBody
   }),
-  /** Counts what is pending at the broker group, except for the comma-separated kinds in `discard`. */
+  /**
+   * Counts what is pending at the broker group, except for the comma-separated kinds in `discard`.
+   */
   GET_DRAIN_STATUS: define(710_160, ['leader', 'reads', 'errorCode', 'repeatable', 'searches'], {
     fields: { discard: optText },
     responseBody: bodies.DrainStatus,

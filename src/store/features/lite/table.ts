@@ -25,7 +25,9 @@ export interface Needs
   readonly orders: PopOrderTable
 }
 
-/** Number of changed queues that makes a checkpoint urgent: each takes 2 µs of one tick to encode. */
+/**
+ * Number of changed queues that makes a checkpoint urgent: each takes 2 µs of one tick to encode.
+ */
 const CHANGES_URGENT = 20_000
 
 function subscribe(tables: Needs, { subscribe }: { subscribe: LightSubscribe }): boolean {

@@ -176,7 +176,10 @@ function isOrderly(
   return groups.find(group)?.['consumeMessageOrderly'] === true
 }
 
-/** Resolves to the backlogs that delay the move of an ordered topic. Blocking retries are among them. */
+/**
+ * Resolves to the backlogs that delay the move of an ordered topic. Blocking retries are among
+ * them.
+ */
 export async function backlogsOf(
   broker: AdminContext,
   { topic, groups }: Plan

@@ -11,7 +11,7 @@ import {
   TopicPerm,
   TopicRouteData
 } from '../../../../protocol/index.ts'
-import type { AdminContext } from '../../../admin/context.ts'
+import type { CoreContext } from '../../../core/context.ts'
 
 const POLL_MS = 50
 /** After this many polls, the round reports the name server, and the next one continues. */
@@ -29,7 +29,7 @@ export function isWritable({ perm, writeQueueNums }: QueueData): boolean {
 }
 
 /** Rejects unless every name server has a route. */
-export function routesAt(broker: AdminContext, topic: string): Promise<ServedRoute[]> {
+export function routesAt(broker: CoreContext, topic: string): Promise<ServedRoute[]> {
   const code = RequestCode.GET_ROUTEINFO_BY_TOPIC
   return Promise.all(
     broker.config.settings.nameServers.map(async address => {
@@ -42,7 +42,7 @@ export function routesAt(broker: AdminContext, topic: string): Promise<ServedRou
 
 /** Resolves when all routes pass the test, whichever group fails. Rejects if they do not soon. */
 export async function awaitRoutes(
-  broker: AdminContext,
+  broker: CoreContext,
   topic: string,
   test: (queues: QueueData[]) => boolean
 ): Promise<void> {
@@ -56,7 +56,7 @@ export async function awaitRoutes(
 
 /** Puts another group in the places of this one, if the topic has a fixed list of queues. */
 export async function replaceInOrderConf(
-  broker: AdminContext,
+  broker: CoreContext,
   topic: string,
   to: string
 ): Promise<void> {
@@ -75,7 +75,7 @@ export async function replaceInOrderConf(
 }
 
 async function call(
-  { client, config }: AdminContext,
+  { client, config }: CoreContext,
   address: string,
   command: RemotingCommand
 ): Promise<RemotingCommand> {

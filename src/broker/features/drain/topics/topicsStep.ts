@@ -42,7 +42,7 @@ const VALUES_PER_PAGE = 256
  * The drain's step for topics. Each queue of an ordered topic continues as the queue with the same
  * id at one successor:
  *
- *   pause sends ──▶ consumers finish ──▶ log the successor ──▶ switch the route ──▶ copy last values
+ *   pause sends ──▶ consumers finish ──▶ log the successor ──▶ switch route ──▶ copy last values
  *
  * That log entry is the fence. Before it there is nothing to undo. After it, this group forwards
  * the topic's messages, and its leaders finish the move even if the drain is cancelled.
