@@ -8,7 +8,7 @@
 import type { Blocks } from '../../platform/index.ts'
 import { putInt32, type SendId } from '../../protocol/index.ts'
 import { ENTRY_HEADER_BYTES, EntryKind, type Proposal } from '../../raft/index.ts'
-import type { LightQueueState } from '../state/optional.ts'
+import type { LightQueueState } from '../metadata/optional.ts'
 import { invariant } from '../state/table.ts'
 import type { CommandResult } from '../state/types.ts'
 import type { StoreClock } from '../storeClock.ts'

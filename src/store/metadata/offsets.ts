@@ -1,10 +1,11 @@
 /** Consumer offsets. Offsets of light message queues are stored with their queues. */
-import type { LightQueues } from '../state/optional.ts'
+
 import type { QuotaUsageView } from '../state/quotaUsage.ts'
 import { RecordMap } from '../state/recordMap.ts'
 import { command, type Dispatcher, type Table } from '../state/table.ts'
 import type { ConsumerOffset, GroupQueue } from '../state/types.ts'
 import { decodeOffsets, decodeRecord, encodeOffsets, encodeRecord } from './offsetsCodec.ts'
+import type { LightQueues } from './optional.ts'
 
 const RECORD = 'O'
 const PAIR_BYTES = 400

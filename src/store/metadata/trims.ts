@@ -1,7 +1,7 @@
 /** The start of the log, as decided by the group. */
 
-import type { TieredRanges } from '../state/optional.ts'
 import { command, type Dispatcher, type Table } from '../state/table.ts'
+import type { TieredRanges } from './optional.ts'
 
 /** Index and position of the log's first entry. */
 export interface LogStart {

@@ -1,6 +1,6 @@
 import type { QueueGaps } from '../../protocol/index.ts'
 import type { UnitSpan } from '../queues/consumeQueue.ts'
-import type { ReadableQueue } from './readableQueue.ts'
+import type { ReadableQueue } from '../queues/readableQueue.ts'
 
 /**
  * Presents a queue with gaps by its offsets. A read in a gap finds the first unit after it, and a

@@ -1,8 +1,8 @@
 import { FOREIGN_DISTANCE, isEpochOffset } from '../epochs/epochs.ts'
 import { offsetOfQueue } from '../epochs/topicEpochs.ts'
+import type { ReadableQueue } from '../queues/readableQueue.ts'
 import type { GroupQueue } from '../state/types.ts'
 import type { StoreTables } from '../tables/tables.ts'
-import type { ReadableQueue } from './readableQueue.ts'
 
 /**
  * Arithmetic on queue offsets. They increase but may have gaps (R-F2), so a difference of offsets

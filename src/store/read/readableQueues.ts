@@ -3,10 +3,10 @@ import type { KeyValueStore } from '../database/keyValueStore.ts'
 import { ConsumeQueue, type UnitSpan } from '../queues/consumeQueue.ts'
 import type { QueueFiles } from '../queues/queueFiles.ts'
 import type { QueueTable } from '../queues/queueTable.ts'
+import type { ReadableQueue } from '../queues/readableQueue.ts'
 import type { Tables } from '../tables/tables.ts'
 import { GappedQueue } from './gappedQueue.ts'
 import { QueuePositions } from './queuePositions.ts'
-import type { ReadableQueue } from './readableQueue.ts'
 
 export type { ReadableQueue }
 

@@ -1,6 +1,6 @@
 import { isLightQueueAt, MessageProperty, RESENT_MARK } from '../../../protocol/index.ts'
 import type { MessageInput } from '../../messageInput.ts'
-import type { LightAppends } from '../../state/optional.ts'
+import type { LightAppends } from '../../metadata/optional.ts'
 import { PAIR_END } from '../../storedMessageView.ts'
 import { feedsLightQueues, type LightQueue } from './lightQueue.ts'
 import type { LightTable } from './lightTable.ts'

@@ -9,8 +9,8 @@ import { BoundedMap } from '../../../platform/index.ts'
 import { isLightQueueAt, lightQueueOf } from '../../../protocol/index.ts'
 import type { KeyValueChange, KeyValueStore } from '../../database/keyValueStore.ts'
 import { GapTable } from '../../epochs/offsetGaps.ts'
+import { LightQueues } from '../../metadata/optional.ts'
 import { UNIT_BYTES, type UnitSpan } from '../../queues/consumeQueue.ts'
-import { LightQueues } from '../../state/optional.ts'
 import { QuotaUsage, type QuotaUsageView } from '../../state/quotaUsage.ts'
 import {
   LightArrival,

@@ -1,6 +1,6 @@
 import type { KeyValueStore } from '../../database/keyValueStore.ts'
 import type { UnitSpan } from '../../queues/consumeQueue.ts'
-import type { ReadableQueue } from '../../read/readableQueue.ts'
+import type { ReadableQueue } from '../../queues/readableQueue.ts'
 import type { LightQueue } from './lightQueue.ts'
 
 interface Units {

@@ -13,7 +13,7 @@ import { partitionPoint } from '../../../platform/index.ts'
 import { isLightQueue, isSystemTopic } from '../../../protocol/index.ts'
 import type { CopiedSegment } from '../../../raft/index.ts'
 import type { TopicRecords } from '../../epochs/topicEpochs.ts'
-import { TieredRanges } from '../../state/optional.ts'
+import { TieredRanges } from '../../metadata/optional.ts'
 import { jsonValues, NUMBER_VALUES, ValueMap } from '../../values/valueMap.ts'
 
 export const HEAD_NAMESPACE = 'history'

@@ -1,5 +1,5 @@
 import type { QueueGaps } from '../../protocol/index.ts'
-import type { ConsumeQueue, UnitSpan } from '../queues/consumeQueue.ts'
+import type { ConsumeQueue, UnitSpan } from './consumeQueue.ts'
 
 /** A queue as reads see it: a consume queue, or a light message queue. */
 export type ReadableQueue = Pick<

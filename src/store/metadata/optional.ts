@@ -5,8 +5,8 @@
 import { isLightQueue } from '../../protocol/index.ts'
 import type { KeyValueStore } from '../database/keyValueStore.ts'
 import type { MessageInput } from '../messageInput.ts'
-import type { ReadableQueue } from '../read/readableQueue.ts'
-import { QuotaUsage } from './quotaUsage.ts'
+import type { ReadableQueue } from '../queues/readableQueue.ts'
+import { QuotaUsage } from '../state/quotaUsage.ts'
 
 export interface LightQueueState {
   readonly name: string
