@@ -177,42 +177,28 @@ export interface PeerStatus {
 
 /** Counters since the start of the node. Sums in ms, sizes in bytes. */
 export interface RaftCounters {
-  readonly entriesProposed: number
   readonly entriesWritten: number
   readonly writtenBytes: number
   readonly writes: number
-  readonly writeMsSum: number
-  readonly writeMsMax: number
   /** With SYNC_FLUSH a write and its sync are one operation, counted in both. */
   readonly syncs: number
   readonly syncMsSum: number
-  readonly syncMsMax: number
   /** Own entries that were committed, and their times from append to commit. */
   readonly commits: number
   readonly commitMsSum: number
-  readonly commitMsMax: number
-  readonly sentBytes: number
-  readonly receivedBytes: number
   /** Number of elections in which this node was a candidate. */
   readonly elections: number
 }
 
 /** Counters of a node that has done nothing yet. */
 export const NO_COUNTERS: RaftCounters = {
-  entriesProposed: 0,
   entriesWritten: 0,
   writtenBytes: 0,
   writes: 0,
-  writeMsSum: 0,
-  writeMsMax: 0,
   syncs: 0,
   syncMsSum: 0,
-  syncMsMax: 0,
   commits: 0,
   commitMsSum: 0,
-  commitMsMax: 0,
-  sentBytes: 0,
-  receivedBytes: 0,
   elections: 0
 }
 

@@ -1,8 +1,6 @@
 import type { Clock } from '../../platform/index.ts'
 import type { LatencySummary } from './types.ts'
 
-const BUCKETS = 18
-const FIRST_BUCKET_MS = 0.25
 /** An idle disk may have recovered, so a duration counts for this multiple of itself. */
 const VALIDITY_FACTOR = 10
 /** Time for which `sustainedMs` remains valid on an idle disk. */
@@ -18,7 +16,6 @@ export class Latency {
   #count = 0
   #totalMs = 0
   #maxMs = 0
-  readonly #buckets: number[] = new Array(BUCKETS).fill(0)
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -38,9 +35,6 @@ export class Latency {
     this.#count += 1
     this.#totalMs += ms
     if (ms > this.#maxMs) this.#maxMs = ms
-    let bucket = 0
-    for (let limit = FIRST_BUCKET_MS; ms >= limit && bucket < BUCKETS - 1; limit *= 2) bucket += 1
-    this.#buckets[bucket]! += 1
   }
 
   /**
@@ -66,11 +60,6 @@ export class Latency {
   }
 
   summary(): LatencySummary {
-    return {
-      count: this.#count,
-      totalMs: this.#totalMs,
-      maxMs: this.#maxMs,
-      buckets: [...this.#buckets]
-    }
+    return { count: this.#count, totalMs: this.#totalMs, maxMs: this.#maxMs }
   }
 }

@@ -117,11 +117,6 @@ export interface LatencySummary {
   readonly count: number
   readonly totalMs: number
   readonly maxMs: number
-  /**
-   * Number of operations that took less than 0.25, 0.5, 1, 2, 4, … ms; the last item counts the
-   * rest.
-   */
-  readonly buckets: readonly number[]
 }
 
 export interface LogStatistics {

@@ -15,7 +15,6 @@ export class CommitLatencyTracker {
   #smoothedMs = 0
   commits = 0
   sumMs = 0
-  maxMs = 0
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -42,7 +41,6 @@ export class CommitLatencyTracker {
       this.#head += 1
       this.commits += 1
       this.sumMs += tookMs
-      if (tookMs > this.maxMs) this.maxMs = tookMs
       this.#smoothedMs += (tookMs - this.#smoothedMs) * SMOOTHING
     }
     if (this.#head === this.#indexes.length) this.reset()

@@ -60,7 +60,6 @@ export class Proposer {
   #usesDiskReserve = false
   #token = 0
   #tokenOffered = 0
-  proposed = 0
 
   constructor(
     source: ProposalSource,
@@ -180,7 +179,6 @@ export class Proposer {
     }
     this.#pending = null
     this.#usesDiskReserve = false
-    this.proposed += 1
     proposal.seal(placement.positionBytes + ENTRY_HEADER_BYTES, timeMs)
     const { bytes, kind, flags, count } = proposal
     const entry = this.#seal(bytes, placement, kind, flags, count, timeMs)

@@ -13,10 +13,10 @@ t.test('commit times count each own entry once', async t => {
   watch.committed(4)
   t.equal(watch.commits, 0)
   watch.committed(6)
-  t.strictSame([watch.commits, watch.sumMs, watch.maxMs], [2, 40 + 30, 40])
+  t.strictSame([watch.commits, watch.sumMs], [2, 40 + 30])
   watch.committed(6)
   watch.committed(8)
-  t.strictSame([watch.commits, watch.sumMs, watch.maxMs], [4, 40 + 30 + 20 + 10, 40])
+  t.strictSame([watch.commits, watch.sumMs], [4, 40 + 30 + 20 + 10])
 })
 
 t.test('commit times stay exact while some entry is always uncommitted', async t => {
@@ -27,5 +27,5 @@ t.test('commit times stay exact while some entry is always uncommitted', async t
     watch.committed(index - 1)
     clock.nowMs += 10
   }
-  t.strictSame([watch.commits, watch.sumMs, watch.maxMs], [2_999, 29_990, 10])
+  t.strictSame([watch.commits, watch.sumMs], [2_999, 29_990])
 })

@@ -69,8 +69,6 @@ export class Inbound {
   #listener: Listener | null = null
   /** By message: several nodes may be rejected alternately. */
   readonly #rejections: LogThrottle
-  receivedBytes = 0
-  sentBytes = 0
 
   constructor(
     platform: Platform,
@@ -131,7 +129,6 @@ export class Inbound {
       session.pending = []
       let bytes = 0
       for (const buffer of buffers) bytes += buffer.length
-      this.sentBytes += bytes
       session.traffic.sentBytes += bytes
       session.socket.write(buffers)
       if (session.socket.bufferedBytes > BUFFERED_BYTES_MAX) {
@@ -167,7 +164,6 @@ export class Inbound {
     )
     const received = (bytes: number): void => {
       if (isDiscarding) return
-      this.receivedBytes += bytes
       traffic.receivedBytes += bytes
       silentMs = 0
       try {

@@ -47,9 +47,6 @@ export class Transport {
   readonly #port: number
   readonly #inbound: Inbound
   readonly #streams = new Map<string, PeerStream>()
-  /** Bytes sent to former peers. */
-  #formerSentBytes = 0
-  #formerReceivedBytes = 0
 
   constructor(options: TransportOptions) {
     const { platform, logger, port, events, secret } = options
@@ -78,8 +75,6 @@ export class Transport {
       if (desired.has(id)) continue
       if (stream.up) lost.push(id)
       stream.stop()
-      this.#formerSentBytes += stream.traffic.sentBytes
-      this.#formerReceivedBytes += stream.traffic.receivedBytes
       this.#streams.delete(id)
     }
     for (const peer of peers) {
@@ -208,18 +203,6 @@ export class Transport {
       receivedBytes: (own?.receivedInSecond ?? 0) + (inbound?.traffic.receivedInSecond ?? 0),
       pingedMs: inbound?.pingedMs ?? 0
     }
-  }
-
-  get sentBytes(): number {
-    let bytes = this.#inbound.sentBytes + this.#formerSentBytes
-    for (const stream of this.#streams.values()) bytes += stream.traffic.sentBytes
-    return bytes
-  }
-
-  get receivedBytes(): number {
-    let bytes = this.#inbound.receivedBytes + this.#formerReceivedBytes
-    for (const stream of this.#streams.values()) bytes += stream.traffic.receivedBytes
-    return bytes
   }
 
   /**
