@@ -212,7 +212,6 @@ t.test('no file of src is left over', async t => {
   for (const file of sources) {
     // The programs that bin/ starts, and what applications import.
     if (dirname(file.path) === join('src', 'launch')) continue
-    if (file.path === join('src', 'client', 'package', 'bundle.ts')) continue
     if (file.path === join('src', 'testing', 'index.ts')) continue
     // Declarations for the console's browser scripts, which are not TypeScript.
     if (file.path.endsWith('.d.ts')) continue
