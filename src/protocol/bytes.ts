@@ -90,3 +90,12 @@ export function setInt64(view: DataView, at: number, value: number): void {
   view.setInt32(at, high)
   view.setInt32(at + 4, value - high * TWO_32)
 }
+
+/**
+ * Copies a fragment and returns its end. Fragments are short, so a loop is as cheap as a native
+ * call.
+ */
+export function putBytes(target: Uint8Array, at: number, piece: Uint8Array): number {
+  for (let i = 0; i < piece.length; i++) target[at + i] = piece[i]!
+  return at + piece.length
+}

@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib'
-import { DataViewCache, getInt32, getInt64, setInt64 } from './bytes.ts'
+import { DataViewCache, getInt32, getInt64, putBytes, setInt64 } from './bytes.ts'
 import { ProtocolError } from './errors.ts'
 import { decodeHost, type Host } from './hosts.ts'
 import { names } from './hot/names.ts'
@@ -214,9 +214,4 @@ export function hostBits(sysFlag: number, bornHost: Uint8Array, storeHost: Uint8
   const plain = sysFlag & ~(MessageSysFlag.bornHostV6 | MessageSysFlag.storeHostV6)
   const born = bornHost.length === 20 ? MessageSysFlag.bornHostV6 : 0
   return plain | born | (storeHost.length === 20 ? MessageSysFlag.storeHostV6 : 0)
-}
-
-function putBytes(target: Uint8Array, at: number, bytes: Uint8Array): number {
-  for (let i = 0; i < bytes.length; i++) target[at + i] = bytes[i]!
-  return at + bytes.length
 }

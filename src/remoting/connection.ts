@@ -11,6 +11,7 @@ import {
   CommandFlag,
   encodeCommand,
   encodeHost,
+  hostText,
   isLongPoll,
   OWN_LANGUAGE,
   type RemotingCommand,
@@ -116,7 +117,8 @@ export class SocketConnection implements OwnedConnection {
     this.remotePort = socket.remotePort
     this.localHost = socket.localAddress
     this.localPort = socket.localPort
-    this.remoteAddress = connectedTo ?? printAddress(this.remoteHost, this.remotePort)
+    this.remoteAddress =
+      connectedTo ?? hostText({ address: this.remoteHost, port: this.remotePort })
     this.invocations = new Invocations(endpoint.wheel, this.remoteAddress, ms => {
       if (connectedTo !== null) this.#closeSilent(ms)
     })
@@ -152,7 +154,7 @@ export class SocketConnection implements OwnedConnection {
     this.#record?.close()
     this.remoteHost = host
     this.remotePort = port
-    this.remoteAddress = printAddress(host, port)
+    this.remoteAddress = hostText({ address: host, port })
     this.#remoteHostBytes = null
   }
 
@@ -523,8 +525,4 @@ export class SocketConnection implements OwnedConnection {
     this.invocations.fail(new RemotingError(code, message, error ?? undefined))
     this.#endpoint.closed(this, reason)
   }
-}
-
-function printAddress(host: string, port: number): string {
-  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
 }

@@ -1,5 +1,5 @@
 import { describeQueue, isRejection, queueKey, subscribeQueues } from '../../client/index.ts'
-import { reasonOf } from '../../platform/index.ts'
+import { groupBy, reasonOf } from '../../platform/index.ts'
 import {
   type ConsumerRunningInfo,
   diffOf,
@@ -97,12 +97,7 @@ async function* attempt(context: CommandContext, what: string, findings: AsyncIt
 
 async function* checkGroup(context: CommandContext, group: string): AsyncGenerator<Finding> {
   const { connectionSet } = await connectionOf(context, group, null)
-  const byTopic = new Map<string, QueueTable<OffsetWrapper>>()
-  for (const row of (await progressOf(context, group, null)).table) {
-    const rows = byTopic.get(row[0].topic)
-    if (rows === undefined) byTopic.set(row[0].topic, [row])
-    else rows.push(row)
-  }
+  const byTopic = groupBy((await progressOf(context, group, null)).table, ([{ topic }]) => topic)
   for (const [topic, table] of byTopic) {
     const undone = table.map(([, offset]) => Math.max(0, diffOf(offset)))
     const delaysMs = await Promise.all(table.map(row => delayMsOf(context, row)))

@@ -1,4 +1,5 @@
 import { compareText, type StaticTopicConfig } from '../../client/index.ts'
+import { getOrInsert } from '../../platform/index.ts'
 import {
   hasLogicalOffset,
   kindConflict,
@@ -212,11 +213,7 @@ function addSegment(
   queueId: number,
   before: readonly Segment[]
 ): Segment[] {
-  let config = configs.get(brokerName)
-  if (config === undefined) {
-    config = withoutQueues(topic, brokerName)
-    configs.set(brokerName, config)
-  }
+  const config = getOrInsert(configs, brokerName, () => withoutQueues(topic, brokerName))
   const count = Math.max(config.writeQueueNums, config.readQueueNums) + 1
   config.writeQueueNums = count
   config.readQueueNums = count

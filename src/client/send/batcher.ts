@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '../../platform/index.ts'
 import { ResponseCode } from '../../protocol/index.ts'
-import { asError, ClientError } from '../errors.ts'
+import { asError, isRejection } from '../errors.ts'
 import type { PreparedMessage } from '../message/outgoing.ts'
 import { batchEntryBytes, resultsOfMembers } from './batch.ts'
 import type { SendResult } from './sendRequest.ts'
@@ -70,7 +70,7 @@ export class Batcher {
         for (const [at, waiting] of batch.entries()) waiting.resolve(results[at] ?? result)
       },
       (error: unknown) => {
-        if (batch.length > 1 && isIllegal(error)) {
+        if (batch.length > 1 && isRejection(error, ResponseCode.MESSAGE_ILLEGAL)) {
           // The broker's `maxMessageSize` applies to the whole batch.
           const half = batch.length >> 1
           this.#send(batch.slice(0, half))
@@ -91,8 +91,4 @@ export class Batcher {
     if (this.#options.lingerMs === 0) this.#clock.atTickEnd(flush)
     else this.#timer = this.#clock.after(this.#options.lingerMs, flush)
   }
-}
-
-function isIllegal(error: unknown): boolean {
-  return error instanceof ClientError && error.responseCode === ResponseCode.MESSAGE_ILLEGAL
 }

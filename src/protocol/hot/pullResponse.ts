@@ -1,8 +1,8 @@
-import { putInt16, putInt32 } from '../bytes.ts'
+import { putBytes, putInt16, putInt32 } from '../bytes.ts'
 import { CommandFlag, SerializeType } from '../frames/command.ts'
 import { languageName } from '../frames/languageCodes.ts'
 import { writeDecimal } from './decimal.ts'
-import { binaryKey, numberEntry, putBytes } from './responseTemplate.ts'
+import { binaryKey, numberEntry } from './responseTemplate.ts'
 
 /** The variable values of a pull response. The writer only reads them. */
 export interface PullResponse {

@@ -1,4 +1,4 @@
-import { putInt16, putInt32 } from '../bytes.ts'
+import { putBytes, putInt16, putInt32 } from '../bytes.ts'
 import { decimalBytes, writeDecimal } from './decimal.ts'
 
 /**
@@ -21,15 +21,6 @@ export function binaryKey(key: string): Buffer {
   putInt16(head, 0, bytes.length)
   bytes.copy(head, 2)
   return head
-}
-
-/**
- * Copies a fragment and returns its end. Fragments are short, so a loop is as cheap as a native
- * call.
- */
-export function putBytes(target: Uint8Array, at: number, piece: Uint8Array): number {
-  for (let i = 0; i < piece.length; i++) target[at + i] = piece[i]!
-  return at + piece.length
 }
 
 /** Writes a binary header entry with a decimal value after a `binaryKey`, and returns its end. */

@@ -1,8 +1,8 @@
-import { putInt16, putInt32 } from '../bytes.ts'
+import { putBytes, putInt16, putInt32 } from '../bytes.ts'
 import { CommandFlag, SerializeType } from '../frames/command.ts'
 import { languageName } from '../frames/languageCodes.ts'
 import { decimalBytes, writeDecimal, writeHex, writeHexLong } from './decimal.ts'
-import { binaryEntry, binaryKey, numberEntry, putBytes } from './responseTemplate.ts'
+import { binaryEntry, binaryKey, numberEntry } from './responseTemplate.ts'
 
 /**
  * The variable values of a send response. The writer only reads them, so the caller may pass its

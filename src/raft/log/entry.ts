@@ -54,21 +54,14 @@ const FLAG_PLACEHOLDER = 0x2000
 const CRC_POLYNOMIAL = 0xedb88320
 
 /** `bytes` are header and body together; the other fields repeat the header's. */
-export interface Entry {
-  readonly index: number
-  readonly term: number
-  /** First byte of the header, counted from the start of the log. */
-  readonly position: number
-  readonly kind: EntryKind
-  readonly flags: number
-  readonly count: number
-  readonly timeMs: number
+export interface Entry extends Omit<EntryHeader, 'prevCrc'> {
   readonly bytes: Buffer
 }
 
 export interface EntryHeader {
   readonly index: number
   readonly term: number
+  /** First byte of the header, counted from the start of the log. */
   readonly position: number
   readonly kind: EntryKind
   readonly flags: number

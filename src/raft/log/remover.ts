@@ -1,4 +1,4 @@
-import type { Clock, Disk, Logger } from '../../platform/index.ts'
+import { type Clock, type Disk, type Logger, pause } from '../../platform/index.ts'
 
 const STEP_BYTES = 16 * 1024 * 1024
 /** Pause after each step, as a multiple of its duration. */
@@ -59,16 +59,12 @@ export class Remover {
         // Otherwise the file system collects the freed blocks and discards them together after all.
         await file.datasync()
         const pauseMs = (this.#clock.monotonicMs() - startedMs) * PAUSE_FACTOR
-        await this.#pause(Math.min(Math.max(pauseMs, 1), PAUSE_MS_MAX))
+        await pause(this.#clock, Math.min(Math.max(pauseMs, 1), PAUSE_MS_MAX))
         if (this.#stopped) return
       }
     } finally {
       await file.close()
     }
     await this.#disk.remove(path)
-  }
-
-  #pause(ms: number): Promise<void> {
-    return new Promise(resolve => void this.#clock.after(ms, resolve))
   }
 }
