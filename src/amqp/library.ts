@@ -22,7 +22,6 @@ interface Reader {
   position: number
   remaining(): number
   read(): Typed
-  read_uint(width: number): number
   read_size_count(width: number): { size: number; count: number }
   read_array_items(count: number, type: { readonly width: number }): Typed[]
 }
@@ -62,7 +61,6 @@ export interface Delivery {
   readonly id: number
   readonly link: Link
   readonly settled: boolean
-  readonly remote_settled: boolean
   readonly remote_state: unknown
   update(settled: boolean, state?: Typed): void
 }

@@ -57,7 +57,6 @@ export {
 export {
   type PulledReader,
   type PullResult,
-  pull,
   pullAs,
   readCompressed,
   readReceived

@@ -53,7 +53,6 @@ export const ConsumerData = bean('ConsumerData', {
 export type ConsumerData = Of<typeof ConsumerData>
 
 export const ProducerData = bean('ProducerData', { groupName: text() })
-export type ProducerData = Of<typeof ProducerData>
 
 /** Body of HEART_BEAT (34). The last two fields belong to the heartbeat V2 of 5.x. */
 export const HeartbeatData = bean('HeartbeatData', {
@@ -125,7 +124,6 @@ export const ProducerInfo: Bean<ProducerInfo> = bean('ProducerInfo', producerInf
 
 /** Response to GET_ALL_PRODUCER_INFO (328): by producer group. */
 export const ProducerTableInfo = bean('ProducerTableInfo', { data: mapOf(list(ProducerInfo)) })
-export type ProducerTableInfo = Of<typeof ProducerTableInfo>
 
 export const GetConsumerListByGroupResponseBody = bean('GetConsumerListByGroupResponseBody', {
   consumerIdList: list(text())
@@ -170,13 +168,11 @@ export const MessageQueueAssignment = bean('MessageQueueAssignment', {
   messageQueue: MessageQueue,
   mode: enumeration(messageRequestModes, 'PULL')
 })
-export type MessageQueueAssignment = Of<typeof MessageQueueAssignment>
 
 /** Response to QUERY_ASSIGNMENT (400). Without the list the client keeps its queues. */
 export const QueryAssignmentResponseBody = bean('QueryAssignmentResponseBody', {
   messageQueueAssignments: optional(list(MessageQueueAssignment))
 })
-export type QueryAssignmentResponseBody = Of<typeof QueryAssignmentResponseBody>
 
 const setMessageRequestModeRequestBodyFields = {
   topic: text(),
@@ -201,4 +197,3 @@ export const SetMessageRequestModeRequestBody: Bean<SetMessageRequestModeRequest
 export const MessageRequestModeSerializeWrapper = bean('MessageRequestModeSerializeWrapper', {
   messageRequestModeMap: mapOf(mapOf(SetMessageRequestModeRequestBody))
 })
-export type MessageRequestModeSerializeWrapper = Of<typeof MessageRequestModeSerializeWrapper>

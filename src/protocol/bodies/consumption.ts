@@ -109,7 +109,6 @@ export const ConsumeStatsList: Bean<ConsumeStatsList> = bean(
  * popped but unacknowledged messages, as ranges of first offset and end.
  */
 export const OffsetsInFlight = bean('OffsetsInFlight', { ranges: list(list(integer())) })
-export type OffsetsInFlight = Of<typeof OffsetsInFlight>
 
 /** Body of RESET_CONSUMER_CLIENT_OFFSET (220) and response to 222. */
 export const ResetOffsetBody = bean('ResetOffsetBody', { offsetTable: queueTableOf(integer()) })
@@ -126,7 +125,6 @@ export const ResetOffsetBodyForC = bean('ResetOffsetBodyForC', {
     })
   )
 })
-export type ResetOffsetBodyForC = Of<typeof ResetOffsetBodyForC>
 
 /**
  * Response to 221, which fills `messageQueueTable`, or 223, which fills `consumerTable` by client
@@ -163,7 +161,6 @@ export type DelayOffsetSerializeWrapper = Of<typeof DelayOffsetSerializeWrapper>
 export const QueryCorrectionOffsetBody = bean('QueryCorrectionOffsetBody', {
   correctionOffsets: integerMapOf(integer(), 'bare')
 })
-export type QueryCorrectionOffsetBody = Of<typeof QueryCorrectionOffsetBody>
 
 const queueTimeSpanFields = {
   messageQueue: MessageQueue,
@@ -187,7 +184,6 @@ export const QueueTimeSpan: Bean<QueueTimeSpan> = bean('QueueTimeSpan', queueTim
 export const QueryConsumeTimeSpanBody = bean('QueryConsumeTimeSpanBody', {
   consumeTimeSpanSet: list(QueueTimeSpan)
 })
-export type QueryConsumeTimeSpanBody = Of<typeof QueryConsumeTimeSpanBody>
 
 const consumeQueueDataFields = {
   /** Position of the message in the log, bytes. */

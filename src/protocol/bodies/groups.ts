@@ -134,7 +134,6 @@ export type SubscriptionGroupWrapper = Of<typeof SubscriptionGroupWrapper>
 export const SubscriptionGroupList = bean('SubscriptionGroupList', {
   groupConfigList: list(SubscriptionGroupConfig)
 })
-export type SubscriptionGroupList = Of<typeof SubscriptionGroupList>
 
 export const DeleteSubscriptionGroupListRequestBody = bean(
   'DeleteSubscriptionGroupListRequestBody',
@@ -152,14 +151,12 @@ export const GroupForbidden = bean('GroupForbidden', {
   readable: boolean(true),
   topic: text()
 })
-export type GroupForbidden = Of<typeof GroupForbidden>
 
 export const QuerySubscriptionResponseBody = bean('QuerySubscriptionResponseBody', {
   group: text(),
   subscriptionData: optional(SubscriptionData),
   topic: optional(text())
 })
-export type QuerySubscriptionResponseBody = Of<typeof QuerySubscriptionResponseBody>
 
 /** The fields of a group in RocketMQ 4.9, in the order that it prints them. 5.x has them too. */
 export const GROUP_FIELDS = [

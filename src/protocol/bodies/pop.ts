@@ -1,5 +1,5 @@
 import { bean } from '../json/bean.ts'
-import { absent, bad, integer, type JsonCodec, list, type Of, text } from '../json/schema.ts'
+import { absent, bad, integer, type JsonCodec, list, text } from '../json/schema.ts'
 import type { JsonObject, JsonValue } from '../json/value.ts'
 
 /** Acknowledgements of messages from one pop. Long field names are read too. */
@@ -55,4 +55,3 @@ export const BatchAckMessageRequestBody = bean('BatchAckMessageRequestBody', {
   acks: list(BatchAck),
   brokerName: text()
 })
-export type BatchAckMessageRequestBody = Of<typeof BatchAckMessageRequestBody>

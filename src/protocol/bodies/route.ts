@@ -98,8 +98,6 @@ export const BrokerMemberGroup = bean('BrokerMemberGroup', {
   brokerName: text(),
   cluster: text()
 })
-export type BrokerMemberGroup = Of<typeof BrokerMemberGroup>
 export const GetBrokerMemberGroupResponseBody = bean('GetBrokerMemberGroupResponseBody', {
   brokerMemberGroup: BrokerMemberGroup
 })
-export type GetBrokerMemberGroupResponseBody = Of<typeof GetBrokerMemberGroupResponseBody>

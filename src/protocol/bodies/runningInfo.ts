@@ -30,7 +30,6 @@ export const PopProcessQueueInfo = bean('PopProcessQueueInfo', {
   lastPopTimestamp: integer(),
   waitAckCount: integer()
 })
-export type PopProcessQueueInfo = Of<typeof PopProcessQueueInfo>
 
 export const ConsumeStatus = bean('ConsumeStatus', {
   consumeFailedMsgs: integer(),

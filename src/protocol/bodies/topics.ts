@@ -91,7 +91,6 @@ export const TopicQueueMappingSerializeWrapper = bean('TopicQueueMappingSerializ
   dataVersion: optional(DataVersion),
   topicQueueMappingInfoMap: mapOf(TopicQueueMappingDetail)
 })
-export type TopicQueueMappingSerializeWrapper = Of<typeof TopicQueueMappingSerializeWrapper>
 
 /** Response to GET_TOPIC_CONFIG (351): the topic's fields, and its mapping if it is static. */
 export const TopicConfigAndQueueMapping = bean('TopicConfigAndQueueMapping', {
@@ -109,12 +108,10 @@ export const TopicRemappingDetailWrapper = bean('TopicRemappingDetailWrapper', {
   topic: text(),
   type: text()
 })
-export type TopicRemappingDetailWrapper = Of<typeof TopicRemappingDetailWrapper>
 
 export const CreateTopicListRequestBody = bean('CreateTopicListRequestBody', {
   topicConfigList: list(TopicConfig)
 })
-export type CreateTopicListRequestBody = Of<typeof CreateTopicListRequestBody>
 
 /** Response to several requests for topic names, and body of 5002. 304 and 343 set `brokerAddr`. */
 export const TopicList = bean('TopicList', {
