@@ -16,18 +16,12 @@ export class StoreCounters {
   getFound = 0
   getMissed = 0
   getMessages = 0
-  getBytes = 0
   /** Pulls that read from the disk. */
   getFromDisk = 0
   /** Messages that this member has withheld, by reason (docs/internals/durability.md). */
   readonly withheld = { filter: 0, cancelled: 0, compacted: 0, reset: 0, start: 0 }
   appliedEntries = 0
   appliedCommands = 0
-  readonly startedMonotonicMs: number
-
-  constructor(startedMonotonicMs: number) {
-    this.startedMonotonicMs = startedMonotonicMs
-  }
 
   latency(ms: number, sends: number): void {
     this.putLatencySumMs += ms * sends

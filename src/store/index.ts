@@ -1,5 +1,4 @@
 export type { Fault, LogInspection, SegmentReport } from '../raft/index.ts'
-export type { Copies } from './append/append.ts'
 export {
   APPEND_TIMEOUT_MS,
   APPEND_TIMEOUT_MS_MAX,
@@ -7,6 +6,7 @@ export {
   type AppendRejection,
   type AppendWaiter,
   type BatchAppendWaiter,
+  type Copies,
   PENDING_SENDS_MAX
 } from './append/append.ts'
 export { StoreError } from './append/failures.ts'
@@ -16,11 +16,7 @@ export { LAST_BACKUP } from './append/topicChanges.ts'
 export type { Applied, Interest } from './applied.ts'
 export type { BackupSource } from './backup/backupCopy.ts'
 export { type BackupTarget, folderTarget } from './backup/backupTarget.ts'
-export {
-  type BackupPlan,
-  planBackupRestore,
-  restoreBackup
-} from './backup/restoreBackup.ts'
+export { planBackupRestore, restoreBackup } from './backup/restoreBackup.ts'
 export { type BackupOptions, takeBackup } from './backup/takeBackup.ts'
 export { PUT_LATENCY_BUCKETS } from './counters.ts'
 export {
@@ -29,7 +25,6 @@ export {
   StateOpenError
 } from './database/keyValueStore.ts'
 export { EPOCH_OFFSET_MAX, nextEpoch } from './epochs/epochs.ts'
-export { offsetOfQueue } from './epochs/topicEpochs.ts'
 export { hasTombstoneMark, type LastRef } from './features/compaction/compactedTable.ts'
 export { deletedKey } from './features/compaction/lastMessages.ts'
 export {

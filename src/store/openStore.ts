@@ -106,7 +106,7 @@ function persistentOf(options: StoreOptions, onInstall = (): void => {}): Persis
   return {
     events: new StoreEvents(options.logger),
     gate: new WriteGate(clock),
-    counters: new StoreCounters(clock.monotonicMs()),
+    counters: new StoreCounters(),
     onInstall,
     stateRepair: {
       isPending: false,

@@ -33,16 +33,16 @@ import { WholeLog } from './read/wholeLog.ts'
 import { DerivedRepair } from './repair/derivedRepair.ts'
 import { Scrubber } from './repair/scrubber.ts'
 import { StateIntegrity } from './repair/stateIntegrity.ts'
-import { dropIfHidden, type Loss, Losses } from './retention/losses.ts'
+import { dropIfHidden, Losses } from './retention/losses.ts'
 import { Retention } from './retention/retention.ts'
 import { Trimmer } from './retention/trimmer.ts'
-import { lossesOfTopic } from './retention/unconsumed.ts'
 import { WriteOffs } from './retention/writeOffs.ts'
 import type { StoreRuntime, TieredRuntime } from './runtime.ts'
 import { Pressure } from './state/table.ts'
 import { StoreClock } from './storeClock.ts'
 import type { StoreParts } from './storeParts.ts'
 import { encodeCommand } from './tables/commandCodec.ts'
+import type { Command } from './tables/commands.ts'
 import type { SendPosition } from './tables/sendIdCodec.ts'
 import type { Tables } from './tables/tables.ts'
 import type { TieredStore } from './tieredService.ts'
@@ -67,6 +67,7 @@ export class OpenedStore implements StateMachine {
   readonly writeOffs: WriteOffs
   readonly featureLevel: FeatureLevel
   readonly integrity: StateIntegrity
+  readonly sendIds: { bytes: number; find(id: SendId): SendPosition | 'pending' | null } | null
   readonly #parts: StoreParts
   readonly #machine: Machine
   readonly #checkpoints: Checkpoints
@@ -78,7 +79,6 @@ export class OpenedStore implements StateMachine {
   readonly #tiered: TieredStore | null
   /** The part of the rank that `Store.setListed` decides. */
   listing: Rank = Rank.unknown
-  readonly #sendIds: { readonly bytes: number; find: OpenedStore['findSend'] } | null
   /** The memory of the features' tables. */
   readonly #memory: { caches: { memoryBytes: number }; state: { bytes: number } } | undefined
   #node: RaftNode | null = null
@@ -98,7 +98,7 @@ export class OpenedStore implements StateMachine {
     const features = featuresOf(tables)
     this.#memory = features?.budget(tables, memory)
     const sendIds = features && new features.SendIds(memory.shares.state.limitBytes / 16)
-    this.#sendIds = sendIds
+    this.sendIds = sendIds
     this.tables = tables
     const valueBytes = platform.memory.shares.state.limitBytes / 4
     tables.diskValues.attach(parts.state, Math.min(valueBytes, UNWRITTEN_VALUE_BYTES_MAX))
@@ -168,6 +168,9 @@ export class OpenedStore implements StateMachine {
       whole,
       pages,
       pageReader,
+      storeClock: this.storeClock,
+      activity: () => events.activity,
+      execute: (command: Command) => this.appender.execute(command),
       appliedPosition: () => machine.appliedPosition
     }
     // Only features use the lookups that the core lacks.
@@ -213,25 +216,13 @@ export class OpenedStore implements StateMachine {
     const mustTrim = (): boolean => this.retention.diskUsage.mustTrimAtOnce
     const saveState = parts.lock === null ? null : (path: string) => this.saveState(path, true)
     this.#trimmer = new Trimmer({ ...shared, lookups, checkpoints, mustTrim, saveState })
-    const losses = new Losses({
-      logger,
-      tables,
-      timeMs: () => this.node.timeMs(),
-      execute: command => this.appender.execute(command)
-    })
-    this.losses = losses
-    this.featureLevel = new FeatureLevel({
-      logger,
-      tables,
-      status: () => this.node.status(),
-      execute: command => this.appender.execute(command)
-    })
+    this.losses = new Losses({ ...shared, timeMs: () => this.node.timeMs() })
+    this.featureLevel = new FeatureLevel({ ...shared, status: () => this.node.status() })
     this.#tiered =
       parts.openTieredStore?.({
         ...shared,
         unindexed,
         checkpoints,
-        storeClock: this.storeClock,
         featureLevel: this.featureLevel,
         execute: (command, term) =>
           term === this.node.term
@@ -239,25 +230,15 @@ export class OpenedStore implements StateMachine {
             : Promise.reject(failureOf('notLeader', this.node.leaderId)),
         saveState: path => this.saveState(path)
       }) ?? null
-    const activity = () => events.activity
-    this.writeOffs = new WriteOffs({
-      ...shared,
-      lookups,
-      checkpoints,
-      storeClock: this.storeClock,
-      activity,
-      tiered: this.#tiered
-    })
-    const hasBucket = this.#tiered !== null
+    this.writeOffs = new WriteOffs({ ...shared, lookups, checkpoints, tiered: this.#tiered })
     this.retention = new Retention(
       {
         ...shared,
         lookups,
-        losses,
-        hasBucket,
+        losses: this.losses,
+        hasBucket: this.#tiered !== null,
         verifier: this.#tiered?.verifier ?? null,
         trimmer: this.#trimmer,
-        activity,
         pinned: events.pinned.emit
       },
       parts.retention
@@ -375,10 +356,6 @@ export class OpenedStore implements StateMachine {
     }
   }
 
-  lossesOfTopic(topic: string): Loss[] {
-    return lossesOfTopic({ tables: this.tables, readable: this.queues }, topic)
-  }
-
   get tiered(): TieredRuntime {
     const isTieredLeader = this.tables.tiered.isOn && this.appender.ready
     return {
@@ -403,8 +380,7 @@ export class OpenedStore implements StateMachine {
       indexRuns: index?.runCount ?? 0,
       damage: this.#repair.damage,
       scrub: this.#scrubber.status,
-      writeErrors: { log: this.node.log.shortage ?? null, checkpoints: this.#checkpoints.failure },
-      counters: this.#parts.counters
+      writeErrors: { log: this.node.log.shortage ?? null, checkpoints: this.#checkpoints.failure }
     }
   }
 
@@ -478,13 +454,8 @@ export class OpenedStore implements StateMachine {
   }
 
   get otherStateBytes(): number {
-    const featureBytes = (this.#memory?.state.bytes ?? 0) + (this.#sendIds?.bytes ?? 0)
+    const featureBytes = (this.#memory?.state.bytes ?? 0) + (this.sendIds?.bytes ?? 0)
     return this.tables.valueTable.bytes + featureBytes
-  }
-
-  /** See `Store.findSend`. */
-  findSend(id: SendId): SendPosition | 'pending' | null {
-    return this.#sendIds?.find(id) ?? null
   }
 
   validationRejection(freesSpace: boolean): AppendRejection | null {

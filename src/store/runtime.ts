@@ -1,5 +1,4 @@
 /** What a store reports about itself, for metrics and conditions. */
-import type { StoreCounters } from './counters.ts'
 import type { DerivedDamage } from './repair/derivedRepair.ts'
 import type { ScrubStatus } from './repair/scrubber.ts'
 import type { TieredStatus } from './tieredService.ts'
@@ -23,7 +22,6 @@ export interface StoreRuntime {
   scrub: ScrubStatus
   /** The errors for which writes are being retried; null where they succeed. */
   writeErrors: { log: unknown; checkpoints: unknown }
-  counters: StoreCounters
 }
 
 /** The state of tiered storage on this member. */

@@ -33,6 +33,7 @@ import type { StateIntegrity } from './repair/stateIntegrity.ts'
 import type { DiskUsageView } from './retention/diskUsage.ts'
 import type { Loss, Losses } from './retention/losses.ts'
 import type { Retention } from './retention/retention.ts'
+import { lossesOfTopic } from './retention/unconsumed.ts'
 import type { StoreRuntime, TieredRuntime } from './runtime.ts'
 import type { Activity } from './state/activity.ts'
 import type { CommandResult } from './state/types.ts'
@@ -285,7 +286,7 @@ export class WritableStore {
    * has timed out; otherwise null.
    */
   findSend(id: SendId): SendPosition | 'pending' | null {
-    return this.#current.findSend(id)
+    return this.#current.sendIds?.find(id) ?? null
   }
 
   /** Memory of the values, unwritten timers and send ids. */
@@ -400,7 +401,7 @@ export class WritableStore {
 
   /** Returns the unconsumed messages that would be deleted with the topic. */
   lossesOfTopic(topic: string): Loss[] {
-    return this.#current.lossesOfTopic(topic)
+    return lossesOfTopic({ tables: this.#current.tables, readable: this.#current.queues }, topic)
   }
 
   /**

@@ -215,7 +215,7 @@ class Model {
       [store.pendingSends, store.pendingBytes],
       [sends.filter(({ waits }) => waits).length, sum(this.#pending.map(({ bytes }) => bytes))]
     )
-    const { counters } = store.runtime()
+    const { counters } = store
     const expected = {
       ...this.#counts,
       putMessages: sum(this.applied.map(({ messages }) => messages.length)),

@@ -71,7 +71,7 @@ class Script {
         scrubBytesPerSecond: 0
       })
       const { node, store } = this.opened
-      this.trace.note(`= ${store.runtime().counters.appliedEntries} entries applied again`)
+      this.trace.note(`= ${store.counters.appliedEntries} entries applied again`)
       const trimPrefix = node.trimPrefix.bind(node)
       node.trimPrefix = (index, position) => {
         this.trace.note(`→ trimPrefix ${index}`)
@@ -209,7 +209,7 @@ t.test('versions, times and the start of the log are restored without a replay',
   const before = facts()
   await script.opened.store.stop()
   await script.start('start', 'boot-2')
-  t.strictSame([facts(), script.opened.store.runtime().counters.appliedEntries], [before, 0])
+  t.strictSame([facts(), script.opened.store.counters.appliedEntries], [before, 0])
 })
 
 t.test('a replay after a power loss does not repeat what the tables already have', async t => {
@@ -221,7 +221,7 @@ t.test('a replay after a power loss does not repeat what the tables already have
   await script.step('a checkpoint without a sync', () => script.opened.node.commit(), 1)
   await script.start('start', 'boot-2')
   const { store } = script.opened
-  t.strictSame([store.runtime().counters.appliedEntries, store.tables.timers.count], [3, 1])
+  t.strictSame([store.counters.appliedEntries, store.tables.timers.count], [3, 1])
 })
 
 t.test('a queue keeps its end after a power loss, although its last entry is lost', async t => {

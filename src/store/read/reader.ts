@@ -520,7 +520,6 @@ export class Reader {
     const counters = this.#host.counters
     counters.getFound += 1
     counters.getMessages += messageCount
-    counters.getBytes += bytes
     return {
       status: PullStatus.FOUND,
       nextBeginOffset: whole ? selection.next : selection.nexts[last]!,

@@ -145,7 +145,6 @@ export class CompactedReader {
     }
     counters.getFound += 1
     counters.getMessages += chunks.length
-    counters.getBytes += bytes
     return {
       ...empty,
       status: PullStatus.FOUND,

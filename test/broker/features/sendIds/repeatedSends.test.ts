@@ -108,7 +108,7 @@ function callOf(sendId: string | null, properties: Record<string, string> | null
   }
 }
 
-const storedCount = ({ broker }: Fixture): number => broker.store.runtime().counters.putMessages
+const storedCount = ({ broker }: Fixture): number => broker.store.counters.putMessages
 
 t.test('a second send is stored unless it has the send id of the first', async t => {
   const moved = movedPlatform()
