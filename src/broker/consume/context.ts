@@ -1,8 +1,8 @@
-import type { ProduceContext } from '../produce/context.ts'
+import type { MetadataContext } from '../metadata/context.ts'
 import type { PullHolds } from './pull/holds.ts'
 
 /** The services that deliver messages to consumers. */
-export interface ConsumeContext extends ProduceContext {
+export interface ConsumeContext extends MetadataContext {
   /** Long-polling pulls. */
   readonly holds: PullHolds
 }

@@ -1,5 +1,4 @@
-import type { RemotingCommand } from '../../protocol/index.ts'
-import { type Origin, type Sender, senderOf } from '../../protocol/index.ts'
+import { type Origin, type RemotingCommand, type Sender, senderOf } from '../../protocol/index.ts'
 import type { Connection, FailedAt } from '../../remoting/index.ts'
 import { hostOf } from './limits/index.ts'
 

@@ -76,6 +76,5 @@ export const groupTable = {
 
 /** Returns the parent of the lite topics that a group reads; null for an ordinary group. */
 export function liteParentOf(group: GroupSettings | undefined): string | null {
-  const attributes = group?.['attributes'] as Readonly<Record<string, string>> | undefined
-  return attributes?.['lite.bind.topic'] || null
+  return group?.attributes?.['lite.bind.topic'] || null
 }

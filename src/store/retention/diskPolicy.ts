@@ -51,5 +51,5 @@ export function hasProtectedGroups(tables: Tables, settings: PolicySettings): bo
 }
 
 export function attributesOf(tables: Tables, group: string): Record<string, string | undefined> {
-  return (tables.groups.get(group)?.['attributes'] ?? {}) as Record<string, string>
+  return tables.groups.get(group)?.attributes ?? {}
 }

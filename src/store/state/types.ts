@@ -34,6 +34,7 @@ export interface GroupSettings {
   brokerId: number
   whichBrokerWhenConsumeSlowly: number
   notifyConsumerIdsChangedEnable: boolean
+  attributes?: Readonly<Record<string, string>>
   [more: string]: unknown
 }
 

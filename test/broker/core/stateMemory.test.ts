@@ -55,7 +55,7 @@ t.test('statistics take a quarter of the share', async t => {
   for (let n = 0; n < 3_000; n++) stats.put(`T${n}`, 0, 1, 1)
   t.equal((share.usedBytes / share.limitBytes).toFixed(2), '0.25')
 
-  const got = { messages: 1, bytes: 1, tookMs: 0, behindBytes: 0, lastStoreMs: 0 }
+  const got = { messages: 1, bytes: 1, tookMs: 0, lastStoreMs: 0 }
   const pulled = () => stats.pulledOffset('G', 'T', 0, { consumed: 2, end: 9 })
   stats.recordGet('G', 'T', 0, { ...got, nextOffset: 5 })
   stats.recordGet('G', 'T', 0, got)
@@ -81,7 +81,7 @@ t.test(
     const topicBytes = 10_000 * bytesOfTopic(newTopic('x'.repeat(40), 8))
     memory.track(() => topicBytes)
     const stats = new BrokerStats(clock, 'C', clock, true, memory)
-    const got = { messages: 1, bytes: 1, tookMs: 0, behindBytes: 0, lastStoreMs: 0 }
+    const got = { messages: 1, bytes: 1, tookMs: 0, lastStoreMs: 0 }
     for (const when of ['at first', 'after an idle day']) {
       for (let n = 0; n < 10_000; n++) {
         stats.put(`T${n}`, 0, 1, 1)

@@ -29,7 +29,7 @@ t.test('items that are idle for a day are evicted', async t => {
   const clock = new FakeClock()
   const stats = new BrokerStats(clock, 'C')
   stats.start()
-  const read = { messages: 1, bytes: 10, tookMs: 1, behindBytes: 0, lastStoreMs: 0 }
+  const read = { messages: 1, bytes: 10, tookMs: 1, lastStoreMs: 0 }
   stats.put('Idle', 0, 1, 10)
   stats.recordGet('job-1', 'Idle', 0, read)
   for (let hour = 0; hour < 27; hour++) {
@@ -73,7 +73,7 @@ t.test('the delivery latency is reported for the time between two samples', asyn
   const stats = new BrokerStats(clock, 'C')
   const p99After = (...deliveries: [messages: number, ageMs: number][]): number => {
     for (const [messages, ageMs] of deliveries) {
-      const read = { messages, bytes: 1, tookMs: 0, behindBytes: 0 }
+      const read = { messages, bytes: 1, tookMs: 0 }
       stats.recordGet('G', 'T', 0, { ...read, lastStoreMs: clock.wallMs() - ageMs })
     }
     stats.sample()

@@ -1,6 +1,5 @@
 import { DLQ_PREFIX, popRetryTopics, RETRY_PREFIX, retryTopic } from '../../../protocol/index.ts'
-import type { Labels, MetricFamilies } from '../../core/families.ts'
-import { groupLabels } from '../../core/families.ts'
+import { groupLabels, type Labels, type MetricFamilies } from '../../core/families.ts'
 import { Yielder } from '../../core/largeResponses.ts'
 import type { DeliveryContext } from '../../features/delivery/context.ts'
 import { type Lag, noLag } from '../../features/delivery/index.ts'

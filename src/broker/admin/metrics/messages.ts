@@ -1,6 +1,5 @@
 import { isSystemTopic, RETRY_PREFIX, SystemTopic, topicTypeOf } from '../../../protocol/index.ts'
-import type { Labels, MetricFamilies, Values } from '../../core/families.ts'
-import { groupLabels } from '../../core/families.ts'
+import { groupLabels, type Labels, type MetricFamilies, type Values } from '../../core/families.ts'
 import { type Histogram, StatName } from '../../core/stats/index.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
 

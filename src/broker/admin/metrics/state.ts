@@ -1,6 +1,5 @@
 import type { CoreContext } from '../../core/context.ts'
-import type { MetricFamilies } from '../../core/families.ts'
-import { ON_DISK } from '../../core/families.ts'
+import { type MetricFamilies, ON_DISK } from '../../core/families.ts'
 
 /** Adds the state of the broker and of its disk. */
 export async function stateMetrics(broker: CoreContext, families: MetricFamilies): Promise<void> {

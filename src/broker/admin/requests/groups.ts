@@ -305,10 +305,6 @@ function groupConfigOf(settings: GroupSettings): SubscriptionGroupConfig {
   })
 }
 
-function attributesOf({ groups }: AdminContext, group: string): Record<string, string | undefined> {
-  return (groups.find(group)?.['attributes'] ?? {}) as Record<string, string>
-}
-
 /** Returns why the caller may not delete the group, which would come back unprotected; or null. */
 export function removalRejection(
   request: RemotingCommand,
@@ -316,7 +312,7 @@ export function removalRejection(
   caller: Caller,
   broker: AdminContext
 ): RemotingCommand | null {
-  if (!isProtecting(attributesOf(broker, group)[PROTECTED_ATTRIBUTE])) return null
+  if (!isProtecting(broker.groups.find(group)?.attributes?.[PROTECTED_ATTRIBUTE])) return null
   return rejectionUnlessSuper(request, caller, broker, `delete the protected group ${group}`)
 }
 
@@ -334,7 +330,7 @@ function groupRejection(
   if (invalidSetting !== null)
     return invalidParameter(request, `group[${requested.groupName}] ${invalidSetting}`)
   // A protected backlog can stop the sends of all accounts.
-  const present = attributesOf(broker, requested.groupName)
+  const present = broker.groups.find(requested.groupName)?.attributes ?? {}
   const changesProtection = [...requested.attributes].some(
     ([change, value]) =>
       [PROTECTED_ATTRIBUTE, RELEASED_ATTRIBUTE].includes(change.slice(1)) &&
@@ -370,7 +366,7 @@ function groupSettingsOf(
   { groups, clusterMetadata }: AdminContext
 ): GroupSettings {
   const present = groups.find(requested.groupName)
-  const before = present?.['attributes'] as Record<string, string> | undefined
+  const before = present?.attributes
   const isDone = (change: string): boolean =>
     change.startsWith('-') &&
     before?.[change.slice(1)] === undefined &&

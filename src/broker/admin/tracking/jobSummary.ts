@@ -14,12 +14,13 @@ import {
   responseTo,
   retryTopic
 } from '../../../protocol/index.ts'
+import { compareTimers } from '../../../store/index.ts'
 import type { Handlers } from '../../core/handler.ts'
 import { Yielder } from '../../core/largeResponses.ts'
 import type { DeliveryContext } from '../../features/delivery/context.ts'
 import type { CancelledIndex } from './cancelledIndex.ts'
 import { countDeadLetters } from './openMessages.ts'
-import { byDueTime, type PendingIndex } from './pendingIndex.ts'
+import type { PendingIndex } from './pendingIndex.ts'
 
 /** Maximum number of messages inspected per delay level and among timer messages. */
 export const PER_SOURCE_MAX = 100_000
@@ -63,7 +64,7 @@ export const jobSummary = (
       summary.retrying = listed.length
       if (limit === 0) await countQueued(summary, topic, group, cancelled, broker)
     }
-    const due = listed.filter(each => byDueTime(each, from) >= 0).sort(byDueTime)
+    const due = listed.filter(each => compareTimers(each, from) >= 0).sort(compareTimers)
     summary.messages = await entriesOf(due.slice(0, limit), group, broker)
     return responseTo(RequestCode.GET_JOB_SUMMARY, {}, summary)
   }

@@ -1,11 +1,13 @@
 import { bufferLimit } from '../../../platform/index.ts'
 import { MessageProperty, RATE_LIMITED, SystemTopic } from '../../../protocol/index.ts'
 import {
+  compareTimers,
   EVERY_MESSAGE_KEY,
   hiddenReason,
   type Store,
   type Subject,
-  subjectOf
+  subjectOf,
+  type TimerRef
 } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import { Yielder } from '../../core/largeResponses.ts'
@@ -17,21 +19,10 @@ const READS_MAX = 5_000
 const MESSAGE_BYTES = 300
 const CLOCK_NOISE_MS = 50
 
-interface Due {
-  readonly position: number
-  /** ms since 1970. */
-  readonly dueMs: number
-}
-
-const START: Due = { dueMs: 0, position: 0 }
-
-/** Orders by due time, then by log position, so that a list can continue after any entry. */
-export function byDueTime(a: Due, b: Due): number {
-  return a.dueMs - b.dueMs || a.position - b.position
-}
+const START: TimerRef = { dueMs: 0, position: 0 }
 
 /** A delayed message or a retry that is neither delivered nor hidden. */
-export interface Pending extends Due, Subject {
+export interface Pending extends TimerRef, Subject {
   readonly id: string
   readonly isRateLimited: boolean
 }
@@ -61,7 +52,7 @@ export class PendingIndex {
   async scan(
     broker: Pick<CoreContext, 'store' | 'platform'>,
     perSource: number,
-    { from = START, readsMax = READS_MAX }: { from?: Due; readsMax?: number | undefined } = {}
+    { from = START, readsMax = READS_MAX }: { from?: TimerRef; readsMax?: number | undefined } = {}
   ): Promise<PendingScan> {
     const { store, platform } = broker
     const max = Math.floor(bufferLimit(platform.memory, 'pendingIndex') / MESSAGE_BYTES)
@@ -69,7 +60,7 @@ export class PendingIndex {
     const yielder = new Yielder(platform.clock)
     const reader = new CopyReader(broker)
     const sources = await dueOf(store, perSource, from, yielder)
-    const all = sources.flat().sort(byDueTime)
+    const all = sources.flat().sort(compareTimers)
     const isCut = all.length > max || sources.some(({ length }) => length >= perSource)
     // A short scan keeps what a longer one has read.
     const known =
@@ -134,7 +125,7 @@ export class PendingIndex {
     }
     isCut ||= !reader.isComplete
     return {
-      pending: pending.sort(byDueTime),
+      pending: pending.sort(compareTimers),
       unread: isCut ? all.unread : 0,
       isCut
     }
@@ -163,7 +154,7 @@ function aheadMsOf(storeClock: Store['storeClock']): number {
   return aheadMs > CLOCK_NOISE_MS ? aheadMs : 0
 }
 
-function pendingOf(due: Due, copy: Copy | null): Pending | null {
+function pendingOf(due: TimerRef, copy: Copy | null): Pending | null {
   if (copy === null) return null
   const { id, group, origin, properties } = copy
   const isRateLimited = group !== '' && properties.has(RATE_LIMITED)
@@ -174,15 +165,15 @@ function pendingOf(due: Due, copy: Copy | null): Pending | null {
 async function dueOf(
   { lookups, queues, tables, storeClock }: Store,
   max: number,
-  from: Due,
+  from: TimerRef,
   yielder: Yielder
-): Promise<Due[][]> {
+): Promise<TimerRef[][]> {
   const { SCHEDULE } = SystemTopic
-  const sources: Due[][] = [await lookups.timers(from, Number.MAX_SAFE_INTEGER - 1, max)]
+  const sources: TimerRef[][] = [await lookups.timers(from, Number.MAX_SAFE_INTEGER - 1, max)]
   const aheadMs = aheadMsOf(storeClock)
   for (const queueId of queues.queueIds(SCHEDULE)) {
     const first = Math.max(tables.delayProgress(queueId + 1), queues.minOffset(SCHEDULE, queueId))
-    const level: Due[] = []
+    const level: TimerRef[] = []
     while (level.length < max) {
       const units = await lookups.units(SCHEDULE, queueId, first + level.length, max - level.length)
       if (units.length === 0) break

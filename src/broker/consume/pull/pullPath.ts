@@ -468,7 +468,6 @@ export class PullPath {
       messages: result.messageCount,
       bytes: result.bytes,
       tookMs: this.#broker.platform.clock.monotonicMs() - pull.arrivedMs,
-      behindBytes: result.behindBytes,
       lastStoreMs: result.lastStoreTimestamp,
       nextOffset: result.nextBeginOffset
     })

@@ -81,8 +81,6 @@ class GetStats {
   readonly queueNums: StatItem
   readonly queueSize: StatItem
   readonly latency: StatItem
-  /** Distance from the last message read to the log's end, bytes. */
-  fallBytes = 0
   /** Age of the last message read, ms. */
   fallMs = 0
   /**
@@ -329,7 +327,6 @@ export class BrokerStats {
       messages: number
       bytes: number
       tookMs: number
-      behindBytes: number
       lastStoreMs: number
       /** Absent if the messages were only peeked. */
       nextOffset?: number
@@ -342,7 +339,6 @@ export class BrokerStats {
     stats.queueNums.add(result.messages, 1)
     stats.queueSize.add(result.bytes, 1)
     stats.latency.add(result.tookMs, 1)
-    stats.fallBytes = result.behindBytes
     if (result.nextOffset !== undefined) stats.nextOffset = result.nextOffset
     stats.fallMs = Math.max(0, this.#storeClock.wallMs() - result.lastStoreMs)
     this.deliveryLatency.add(stats.fallMs, result.messages)

@@ -10,8 +10,7 @@ import {
   response,
   responseTo,
   type StoredMessage,
-  SystemTopic,
-  TOOLS_GROUP
+  SystemTopic
 } from '../../../protocol/index.ts'
 import {
   CANCELLED,
@@ -26,10 +25,10 @@ import type { FairLimit } from '../../core/limits/index.ts'
 import { queryOtherMembers } from '../../metadata/clients/consumerIds.ts'
 import { markerName, markerRecord, wasCancelled } from '../deduplication/markers.ts'
 import { type Mark, storeOnce } from '../due/index.ts'
-import type { ScheduleContext } from '../pending/context.ts'
+import type { ForwardingContext } from '../forwarding/context.ts'
 import { mayHaveRun } from '../workers/leasedGroups.ts'
 import { hasForeignPullers } from '../workers/pullers.ts'
-import type { Copy } from './copies.ts'
+import { type Copy, groupsOf } from './copies.ts'
 
 /** Quota for cancellation marks, in characters. One takes about 12. */
 const MARKS_LENGTH_MAX = 6_000_000
@@ -88,7 +87,7 @@ export class TooManyMarksError extends Error {
  * if all have tracked since the message was stored and have not reached it.
  */
 export class CancelMarks {
-  readonly #broker: ScheduleContext
+  readonly #broker: ForwardingContext
   readonly #deliveries: Deliveries
   readonly #limit: FairLimit
   /** End of the log when this node last began to lead. */
@@ -96,7 +95,7 @@ export class CancelMarks {
   /** Log time of the next sweep, ms. */
   #sweepMs = 0
 
-  constructor(broker: ScheduleContext, deliveries: Deliveries) {
+  constructor(broker: ForwardingContext, deliveries: Deliveries) {
     this.#deliveries = deliveries
     this.#broker = broker
     this.#limit = broker.limits.add({
@@ -169,7 +168,7 @@ export class CancelMarks {
     }
     const open = copies.filter(copy => isMarked(copy) && !cancelled.has(copy))
     const after = await this.#begun(topic, open, true)
-    const groups = this.#groupsOf(topic)
+    const groups = groupsOf(this.#broker, topic)
     const hasNeverRun = ({ physicalOffset }: Copy, at: number): boolean =>
       after[at] === false && !groups.some(group => mayHaveRun(store.tables, group, physicalOffset))
     const doubtful = open.filter((copy, at) => !hasNeverRun(copy, at))
@@ -206,7 +205,7 @@ export class CancelMarks {
     const { topic } = copy
     const hidden = hiddenReason(store.tables, subjectOf(copy.stored))
     if (hidden !== null || this.obstacleOf(copy) !== null) return false
-    if (this.#groupsOf(topic).length === 0) return !this.#mayBeDelivered(copy)
+    if (groupsOf(this.#broker, topic).length === 0) return !this.#mayBeDelivered(copy)
     const [begun] = await this.#begun(topic, [copy], false)
     return !(begun ?? (await this.#unread(topic, [copy], term)).length === 0)
   }
@@ -214,17 +213,11 @@ export class CancelMarks {
   /** Returns whether all connected consumers drop a prefetched message when they are told to. */
   #canRevoke(topic: string): boolean {
     const broker = this.#broker
-    return this.#groupsOf(topic).every(
+    return groupsOf(this.#broker, topic).every(
       group =>
         !hasForeignPullers(broker, group) &&
         broker.consumers.find(group)?.messageModel !== 'BROADCASTING'
     )
-  }
-
-  #groupsOf(topic: string): string[] {
-    const { store, consumers } = this.#broker
-    const all = new Set([...store.tables.groupsOf(topic), ...consumers.groupsOfTopic(topic)])
-    return [...all].filter(group => group !== TOOLS_GROUP)
   }
 
   /**
@@ -238,7 +231,7 @@ export class CancelMarks {
     if (copies.length === 0) return []
     const messages = copies.map(({ stored }) => stored)
     const byGroup = await Promise.all(
-      this.#groupsOf(topic).map(group =>
+      groupsOf(this.#broker, topic).map(group =>
         this.#deliveries.forGroup(topic, group).hasBegun(topic, group, messages, revoke)
       )
     )
@@ -311,7 +304,7 @@ export class CancelMarks {
   /** Reads by key advance the delivered offset only with their response, which may be too late. */
   #isReadByKey(topic: string): boolean {
     const { attributes } = this.#broker.topics.find(topic) ?? {}
-    return isOrderedByKey(attributes) && this.#groupsOf(topic).length > 0
+    return isOrderedByKey(attributes) && groupsOf(this.#broker, topic).length > 0
   }
 
   /** Removes marks of messages that have left the log or their delay level, or lost their topic. */
@@ -355,7 +348,7 @@ function readOffsets({ reader, queues }: Store, topic: string): ReadOffsets {
 }
 
 /** GET_READ_OFFSETS, from the leader. */
-export const getReadOffsets: Handlers<ScheduleContext> = {
+export const getReadOffsets: Handlers<ForwardingContext> = {
   async GET_READ_OFFSETS({ header }, _caller, { store, platform }) {
     const { topic } = header
     const positions = header.positions?.match(/\d+/g)?.map(Number) ?? []

@@ -23,7 +23,7 @@ import { type Caller, catching, type Handlers } from '../../core/handler.ts'
 import { wasCancelled } from '../deduplication/markers.ts'
 import { pinLog } from '../deduplication/pinLog.ts'
 import type { JobSends } from '../deduplication/sendJob.ts'
-import type { ScheduleContext } from '../pending/context.ts'
+import type { ForwardingContext } from '../forwarding/context.ts'
 import { mayHaveMoved, type TimerService } from '../timers/index.ts'
 import {
   CancelMarks,
@@ -69,15 +69,15 @@ type Selecting = RequestOf<'LIST_WAITING_MESSAGES' | 'CANCEL_MESSAGES' | 'DELIVE
  * Cancels pending messages, or delivers them early. Each such change is one entry, which no
  * delivery overlaps.
  */
-export class CancelService implements Feature<ScheduleContext> {
-  readonly #broker: ScheduleContext
+export class CancelService implements Feature<ForwardingContext> {
+  readonly #broker: ForwardingContext
   readonly #waiting: WaitingCopies
   readonly #marks: CancelMarks
   readonly #deliveries: Deliveries
   readonly #unique: UniqueSends
 
   constructor(
-    broker: ScheduleContext,
+    broker: ForwardingContext,
     timers: TimerService,
     jobs: JobSends,
     deliveries: Deliveries
@@ -98,7 +98,7 @@ export class CancelService implements Feature<ScheduleContext> {
     return this.#marks.hide([queuedCopyOf(stored)])
   }
 
-  handlers(): Handlers<ScheduleContext> {
+  handlers(): Handlers<ForwardingContext> {
     const tooMany = (error: unknown) =>
       (error instanceof TooManyCopiesError || error instanceof TooManyMarksError) &&
       response(ResponseCode.ILLEGAL_OPERATION, error.message)

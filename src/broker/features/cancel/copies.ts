@@ -13,7 +13,7 @@ import {
 import { hiddenReason, type Store, subjectOf, type TimerRef } from '../../../store/index.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
 import { unreadableError } from '../deduplication/markers.ts'
-import type { ScheduleContext } from '../pending/context.ts'
+import type { ForwardingContext } from '../forwarding/context.ts'
 
 /** Maximum number of a topic's messages with one key that a request inspects. */
 export const COPIES_MAX = 1_000
@@ -180,13 +180,12 @@ export function assertUnambiguous(copies: readonly Copy[]): void {
 export async function findRetried(
   store: Store,
   selection: Selection,
-  group: string,
-  isChosen?: (copy: Copy) => boolean
+  group: string
 ): Promise<Copy[]> {
   const copies: Copy[] = []
   for (const where of new Set([retryTopic(group), ...popRetryTopics(selection.topic, group)]))
     if (store.queues.queueIds(where).length > 0)
-      copies.push(...(await findCopies(store, where, selection, isChosen)))
+      copies.push(...(await findCopies(store, where, selection)))
   return copies
 }
 
@@ -219,7 +218,7 @@ export function consumersOf({ tables }: Store, topic: string): string[] {
 
 /** Returns the groups that have offsets for a topic, or members that subscribe to it. */
 export function groupsOf(
-  { store, consumers }: Pick<ScheduleContext, 'store' | 'consumers'>,
+  { store, consumers }: Pick<ForwardingContext, 'store' | 'consumers'>,
   topic: string
 ): string[] {
   const all = new Set([...store.tables.groupsOf(topic), ...consumers.groupsOfTopic(topic)])

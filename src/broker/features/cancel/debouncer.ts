@@ -19,7 +19,7 @@ import {
   wasCancelled,
   wasReplaced
 } from '../deduplication/markers.ts'
-import type { ScheduleContext } from '../pending/context.ts'
+import type { ForwardingContext } from '../forwarding/context.ts'
 import type { TimerService } from '../timers/index.ts'
 import { type CancelMarks, type Deliveries, TooManyMarksError } from './cancelMarks.ts'
 import {
@@ -67,13 +67,13 @@ type Result = { readonly response: RemotingCommand | null } | null
  * If the key leaves its queue, the entry also hides the values that were kept in order.
  */
 export class Debouncer {
-  readonly #broker: ScheduleContext
+  readonly #broker: ForwardingContext
   readonly #timers: TimerService
   readonly #marks: CancelMarks
   readonly #deliveries: Deliveries
 
   constructor(
-    broker: ScheduleContext,
+    broker: ForwardingContext,
     timers: TimerService,
     marks: CancelMarks,
     deliveries: Deliveries

@@ -11,7 +11,7 @@ import {
   SystemTopic
 } from '../../../protocol/index.ts'
 import { resolveRejection } from '../accounts/auth/index.ts'
-import type { ScheduleContext } from '../pending/context.ts'
+import type { ForwardingContext } from '../forwarding/context.ts'
 import type { CancelMarks } from './cancelMarks.ts'
 import type { Copy } from './copies.ts'
 
@@ -24,7 +24,7 @@ const NO_BODY = Buffer.alloc(0)
 export async function discardDeadLetters(
   { header }: RequestOf<'DISCARD_DEAD_LETTERS'>,
   sender: Sender,
-  broker: ScheduleContext,
+  broker: ForwardingContext,
   marks: CancelMarks
 ): Promise<RemotingCommand> {
   const areAbandoned = header.group === ABANDONED_GROUP

@@ -23,7 +23,7 @@ import { earlierMarker, findMarker, markerName } from '../deduplication/markers.
 import { pinLog } from '../deduplication/pinLog.ts'
 import { asSend, type JobSends, NO_ID, propertiesOfSend } from '../deduplication/sendJob.ts'
 import { storeOnce } from '../due/index.ts'
-import type { ScheduleContext } from '../pending/context.ts'
+import type { ForwardingContext } from '../forwarding/context.ts'
 import type { TimerService } from '../timers/index.ts'
 import type { CancelMarks, Deliveries } from './cancelMarks.ts'
 import { type Copy, findCopies, findRetried, findWaiting, groupsOf } from './copies.ts'
@@ -33,7 +33,7 @@ type Request = RequestOf<'SEND_UNIQUE'>
 
 /** SEND_UNIQUE: sends that depend on the last message with their key. */
 export class UniqueSends {
-  readonly #broker: ScheduleContext
+  readonly #broker: ForwardingContext
   readonly #jobs: JobSends
   readonly #timers: TimerService
   readonly #marks: CancelMarks
@@ -41,7 +41,7 @@ export class UniqueSends {
   readonly #debouncer: Debouncer
 
   constructor(
-    broker: ScheduleContext,
+    broker: ForwardingContext,
     jobs: JobSends,
     timers: TimerService,
     marks: CancelMarks,
@@ -55,7 +55,7 @@ export class UniqueSends {
     this.#debouncer = new Debouncer(broker, timers, marks, deliveries)
   }
 
-  readonly handler: Handlers<ScheduleContext> = {
+  readonly handler: Handlers<ForwardingContext> = {
     SEND_UNIQUE: async (request, caller) => {
       const { b: topic, priority = null, deduplicationKey, mode, lookUpOnly } = request.header
       const properties = propertiesOfSend(request)

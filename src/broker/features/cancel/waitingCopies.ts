@@ -2,7 +2,7 @@ import { SystemTopic } from '../../../protocol/index.ts'
 import type { MessageInput, TimerRef } from '../../../store/index.ts'
 import { cancelledMarker } from '../deduplication/markers.ts'
 import { DelayLevels } from '../delays/index.ts'
-import type { ScheduleContext } from '../pending/context.ts'
+import type { ForwardingContext } from '../forwarding/context.ts'
 import { earlyDeliveryAt } from '../pending/delivery.ts'
 import type { TimerService } from '../timers/index.ts'
 import type { CancelMarks } from './cancelMarks.ts'
@@ -18,11 +18,11 @@ type IsChosen = (copy: Copy) => boolean
  * retention turns their messages into timer messages.
  */
 export class WaitingCopies {
-  readonly #broker: ScheduleContext
+  readonly #broker: ForwardingContext
   readonly #timers: TimerService
   readonly #marks: CancelMarks
 
-  constructor(broker: ScheduleContext, timers: TimerService, marks: CancelMarks) {
+  constructor(broker: ForwardingContext, timers: TimerService, marks: CancelMarks) {
     this.#broker = broker
     this.#timers = timers
     this.#marks = marks

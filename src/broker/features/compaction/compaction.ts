@@ -7,16 +7,15 @@ import {
   ResponseCode,
   TOMBSTONE
 } from '../../../protocol/index.ts'
-import type { TopicSettings } from '../../../store/index.ts'
-import { hasTombstoneMark } from '../../../store/index.ts'
+import { hasTombstoneMark, type TopicSettings } from '../../../store/index.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
-import type { ProduceContext } from '../../produce/context.ts'
+import type { MetadataContext } from '../../metadata/context.ts'
 import type { SendStage } from '../../produce/stages.ts'
 import type { NewMessage } from '../../produce/validation/index.ts'
 import { encodePair } from '../../produce/validation/propertyScan.ts'
 import { BUSY, ILLEGAL, type SendRejection } from '../../produce/validation/rejection.ts'
 
-type Needs = Pick<ProduceContext, 'config' | 'store'>
+type Needs = Pick<MetadataContext, 'config' | 'store'>
 
 /**
  * Default of `maxCompactedBytes`, as a fraction of the disk. Messages are relocated only while they
@@ -66,7 +65,7 @@ export class CompactedSends implements SendStage {
   readonly #waiting: FairLimit
   readonly #key = new ByteRange()
 
-  constructor(broker: Needs & Pick<ProduceContext, 'limits'>) {
+  constructor(broker: Needs & Pick<MetadataContext, 'limits'>) {
     this.#broker = broker
     this.#limit = broker.limits.add({
       name: 'maxCompactedBytes',

@@ -1,6 +1,5 @@
 import { AuthError, mayUseOwned, topicNeed } from '../../../access/index.ts'
-import type { Sender } from '../../../protocol/index.ts'
-import { encodeHost, PUB, RequestCode } from '../../../protocol/index.ts'
+import { encodeHost, PUB, RequestCode, type Sender } from '../../../protocol/index.ts'
 import type { Gate } from '../../core/access.ts'
 import { accountOf, type JobDefinition } from './jobTable.ts'
 

@@ -28,8 +28,7 @@ import type { Feature } from '../../core/feature.ts'
 import { type Caller, catching, type Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
-import type { AccountUsage } from '../../core/metering.ts'
-import { AHEAD_MS_MAX } from '../../core/metering.ts'
+import { type AccountUsage, AHEAD_MS_MAX } from '../../core/metering.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import {
   forbidden,
@@ -40,6 +39,7 @@ import {
   type SendValidator
 } from '../../produce/validation/index.ts'
 import { illegal, keyRejection, topicRejection } from '../deduplication/checks.ts'
+import type { ForwardingContext } from '../forwarding/context.ts'
 import { queueFor } from '../forwarding/queues.ts'
 import type { ScheduleContext } from '../pending/context.ts'
 import { isSuspended } from './jobAccess.ts'
@@ -55,24 +55,8 @@ import {
 import { NO_TICK_LEFT, nextTickMs, ScheduleError, ticksPerMinute } from './schedule.ts'
 import { Ticker } from './ticker.ts'
 
-type Needs = Pick<
-  ScheduleContext,
-  | 'platform'
-  | 'admission'
-  | 'logger'
-  | 'config'
-  | 'store'
-  | 'term'
-  | 'topics'
-  | 'otherGroups'
-  | 'sendPauses'
-  | 'limits'
-  | 'quotas'
-  | 'stats'
-  | 'gate'
-  | 'storeHost'
-  | 'address'
->
+type Needs = ScheduleContext &
+  Pick<ForwardingContext, 'admission' | 'term' | 'limits' | 'quotas' | 'gate' | 'address'>
 
 /** Maximum body size of a job, in bytes. Every member keeps it in memory. */
 const BODY_BYTES_MAX = 65_536
@@ -86,7 +70,7 @@ const TICK = { ...SENT, skipsRates: true } as const
 const NO_USAGE = new QuotaUsage()
 
 /** Recurring (cron) jobs: clients define them, and the leader sends their ticks. */
-export class RecurringJobs implements Feature<ScheduleContext> {
+export class RecurringJobs implements Feature<ForwardingContext> {
   readonly name = 'cron'
   readonly #broker: Needs
   readonly #validator: SendValidator
@@ -112,7 +96,7 @@ export class RecurringJobs implements Feature<ScheduleContext> {
     term.hold(new Ticker(this.#broker, term, (job, atMs) => this.#tickOf(job, atMs)))
   }
 
-  handlers(): Handlers<ScheduleContext> {
+  handlers(): Handlers<ForwardingContext> {
     const denial = (error: unknown, request: RemotingCommand, caller: Caller) =>
       error instanceof AuthError &&
       this.#broker.gate.reject(clientOf(request, caller), error.message)

@@ -11,6 +11,7 @@ import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { SendRejection } from '../../produce/validation/index.ts'
 import { markerName, markerRecord } from '../deduplication/markers.ts'
 import { AT_ONCE, type DueJob, DueQueue, DueWork, RETRY_MS } from '../due/index.ts'
+import type { ForwardingContext } from '../forwarding/context.ts'
 import { forwardIfQueueMoved } from '../forwarding/lateMessages.ts'
 import type { ScheduleContext } from '../pending/context.ts'
 import { checkOwner, isSuspended } from './jobAccess.ts'
@@ -31,19 +32,7 @@ import {
 } from './jobTable.ts'
 import { NO_TICK_LEFT, nextTickMs, ScheduleError } from './schedule.ts'
 
-type Needs = Pick<
-  ScheduleContext,
-  | 'platform'
-  | 'logger'
-  | 'store'
-  | 'topics'
-  | 'stats'
-  | 'storeHost'
-  | 'gate'
-  | 'config'
-  | 'otherGroups'
-  | 'sendPauses'
->
+type Needs = ScheduleContext & Pick<ForwardingContext, 'gate'>
 
 /**
  * Maximum number of ticks in one round and entry. The leader's other work continues between two.

@@ -6,7 +6,7 @@ import {
   storedTopicOf
 } from '../../../protocol/index.ts'
 import type { Store } from '../../../store/index.ts'
-import type { ProduceContext } from '../../produce/context.ts'
+import type { MetadataContext } from '../../metadata/context.ts'
 import { type StoredSend, storedSend } from '../sendIds/storedSend.ts'
 import { findMarker, relocatedName, unreadableError, wasCancelled } from './markers.ts'
 
@@ -44,7 +44,7 @@ export function searchStartMs(store: Store, withinMs: number): number {
 export function uniqueSearchStartMs({
   store,
   config
-}: Pick<ProduceContext, 'store' | 'config'>): number {
+}: Pick<MetadataContext, 'store' | 'config'>): number {
   const { fileReservedTime, timerMaxDelaySec } = config.values
   return searchStartMs(store, fileReservedTime * MS_PER_HOUR + timerMaxDelaySec * 1_000)
 }

@@ -9,10 +9,10 @@ import type {
   MessageInput
 } from '../../../store/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import type { ProduceContext } from '../../produce/context.ts'
+import type { MetadataContext } from '../../metadata/context.ts'
 import { findMarker, markerRecord } from './markers.ts'
 
-type Needs = Pick<ProduceContext, 'platform' | 'store' | 'storeHost'>
+type Needs = Pick<MetadataContext, 'platform' | 'store' | 'storeHost'>
 
 /** Interval for polling an entry whose outcome is unknown, in ms. */
 const OUTCOME_POLL_MS = 100

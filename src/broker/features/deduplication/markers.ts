@@ -20,7 +20,7 @@ import {
 } from '../../../protocol/index.ts'
 import { MARKERS_TOPIC, type MessageInput, type Store, subjectIn } from '../../../store/index.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
-import type { ProduceContext } from '../../produce/context.ts'
+import type { MetadataContext } from '../../metadata/context.ts'
 import { encodePair } from '../../produce/validation/propertyScan.ts'
 
 const CALL_NUMBER_NAME = Buffer.from(CALL_NUMBER)
@@ -149,7 +149,7 @@ export function relocatedName(name: string): string {
  * deduplication key still finds it; null if it has no such key.
  */
 export async function relocatedMarker(
-  { store, storeHost }: Pick<ProduceContext, 'store' | 'storeHost'>,
+  { store, storeHost }: Pick<MetadataContext, 'store' | 'storeHost'>,
   { original: stored }: MessageInput
 ): Promise<MessageInput | null> {
   if (stored === undefined) return null

@@ -26,7 +26,7 @@ import type { Connection } from '../../../remoting/index.ts'
 import { CLUSTER } from '../../../store/index.ts'
 import type { Caller, HandlerResult, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import type { ProduceContext } from '../../produce/context.ts'
+import type { MetadataContext } from '../../metadata/context.ts'
 import { type SendPath, sendWith } from '../../produce/send/index.ts'
 import type { SendStage } from '../../produce/stages.ts'
 import { Selector, type SendRejection } from '../../produce/validation/index.ts'
@@ -62,7 +62,7 @@ type JobOptions = Pick<JobHeader, 'topic' | 'priority' | 'deduplicationKey' | 'w
 /** Serves SEND_JOB: sends with a priority or a deduplication key. SEND_UNIQUE builds on it. */
 export class JobSends {
   readonly #path: SendPath
-  readonly #broker: ProduceContext
+  readonly #broker: MetadataContext
   readonly #copies: SlaveAckWaiter | null
   readonly #marked: MarkedSends
   /** A send must see what earlier sends with the same key have stored. */
@@ -71,7 +71,7 @@ export class JobSends {
   readonly #header = new JobHeader()
   readonly #range = new ByteRange()
 
-  constructor(broker: ProduceContext, path: SendPath, copies: SlaveAckWaiter | null) {
+  constructor(broker: MetadataContext, path: SendPath, copies: SlaveAckWaiter | null) {
     this.#copies = copies
     this.#broker = broker
     this.#path = path
@@ -80,7 +80,7 @@ export class JobSends {
   }
 
   /** The general path. With `lookUpOnly`, it only looks for a duplicate. */
-  readonly handler: Handlers<ProduceContext> = {
+  readonly handler: Handlers<MetadataContext> = {
     SEND_JOB: (request, caller) => this.#handle(request, caller)
   }
 
@@ -292,7 +292,7 @@ export function propertiesOfSend(request: RemotingCommand): ReadonlyMap<string, 
   return decodeProperties(Buffer.from(fieldText(request, propertiesField(request)) ?? ''))
 }
 
-function tooLong(withinMs: number, config: ProduceContext['config']): SendRejection | null {
+function tooLong(withinMs: number, config: MetadataContext['config']): SendRejection | null {
   const { deduplicationReservedTime, fileReservedTime } = config.values
   const maxMs = Math.max(deduplicationReservedTime, fileReservedTime) * MS_PER_HOUR
   if (withinMs >= 1 && withinMs <= maxMs) return null

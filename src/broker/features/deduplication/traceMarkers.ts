@@ -4,10 +4,10 @@
  */
 import { decodeStoredMessage, getStoreTimestamp } from '../../../protocol/index.ts'
 import type { Payer, Store } from '../../../store/index.ts'
-import type { ProduceContext } from '../../produce/context.ts'
+import type { MetadataContext } from '../../metadata/context.ts'
 import { markerName, markerRecord, mayHaveMarker, newestMarkers } from './markers.ts'
 
-type Needs = Pick<ProduceContext, 'term' | 'storeHost'>
+type Needs = Pick<MetadataContext, 'term' | 'storeHost'>
 
 /** Maximum number of markers of one kind in a trace. The newest are shown. */
 const SHOWN_MAX = 20

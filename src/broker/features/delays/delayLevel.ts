@@ -7,19 +7,6 @@ import type { ScheduleContext } from '../pending/context.ts'
 import { asTimerMessage, deliveryAt, readPending } from '../pending/delivery.ts'
 import type { PostponedDelays } from './postponed.ts'
 
-type Needs = Pick<
-  ScheduleContext,
-  | 'platform'
-  | 'logger'
-  | 'config'
-  | 'store'
-  | 'topics'
-  | 'stats'
-  | 'otherGroups'
-  | 'sendPauses'
-  | 'storeHost'
->
-
 /** Maximum number of queue units read at once, and of messages in one entry. */
 const UNITS_MAX = 512
 const IN_FLIGHT_ENTRIES_MAX = 4
@@ -42,7 +29,7 @@ interface Delayed extends QueueUnit {
  * back, so a delay has its full length even while store times are ahead.
  */
 export class DelayLevel {
-  readonly #broker: Needs
+  readonly #broker: ScheduleContext
   /** From 1. */
   readonly #level: number
   readonly #delayMs: number
@@ -56,7 +43,7 @@ export class DelayLevel {
   #unreadable = { physicalOffset: -1, sinceMs: 0 }
 
   constructor(
-    broker: Needs,
+    broker: ScheduleContext,
     term: LeaderTerm,
     level: number,
     delayMs: number,

@@ -5,25 +5,12 @@ import type { ScheduleContext } from '../pending/context.ts'
 import { DelayLevel } from './delayLevel.ts'
 import { PostponedDelays } from './postponed.ts'
 
-type Needs = Pick<
-  ScheduleContext,
-  | 'platform'
-  | 'logger'
-  | 'config'
-  | 'store'
-  | 'topics'
-  | 'stats'
-  | 'otherGroups'
-  | 'sendPauses'
-  | 'storeHost'
->
-
 /** Delivers messages of RocketMQ's delay levels (`ScheduleMessageService`) during one term. */
 export class DelayLevels {
   readonly #term: LeaderTerm
   readonly #levels: readonly DelayLevel[]
 
-  constructor(broker: Needs, term: LeaderTerm) {
+  constructor(broker: ScheduleContext, term: LeaderTerm) {
     const { store, config } = broker
     this.#term = term
     const delaysMs = config.settings.delayLevelsMs

@@ -2,14 +2,14 @@ import { SystemTopic } from '../../../protocol/index.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { SendStage } from '../../produce/stages.ts'
 import { ILLEGAL, illegal, Selector } from '../../produce/validation/index.ts'
-import type { ScheduleContext } from '../pending/context.ts'
+import type { ForwardingContext } from '../forwarding/context.ts'
 import { DelayLevels } from './delayLevels.ts'
 import { delayedCount, pinnedDelays } from './pinned.ts'
 
 export { DelayLevels, delayedCount }
 
 /** Messages that wait in RocketMQ's delay levels. */
-export function delayedMessages(broker: ScheduleContext): Feature {
+export function delayedMessages(broker: ForwardingContext): Feature {
   return {
     send: delayedSends(broker),
     lead: term => term.hold(new DelayLevels(broker, term)),
@@ -17,7 +17,7 @@ export function delayedMessages(broker: ScheduleContext): Feature {
   }
 }
 
-function delayedSends({ config }: ScheduleContext): SendStage {
+function delayedSends({ config }: ForwardingContext): SendStage {
   return {
     selectedBy: Selector.delayLevel,
     // RocketMQ rejects it with the exception's message.

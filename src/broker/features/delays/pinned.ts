@@ -2,7 +2,7 @@ import { pause } from '../../../platform/index.ts'
 import { SystemTopic } from '../../../protocol/index.ts'
 import type { Store } from '../../../store/index.ts'
 import { type PinnedMessages, RELOCATION_PAUSE_MS } from '../../core/pinned.ts'
-import type { ScheduleContext } from '../pending/context.ts'
+import type { ForwardingContext } from '../forwarding/context.ts'
 import { DelayLevels } from './delayLevels.ts'
 import { POSTPONED } from './postponed.ts'
 
@@ -10,7 +10,7 @@ import { POSTPONED } from './postponed.ts'
 const RELEASE_MS = 10_000
 
 /** Pins the messages of delay levels. Relocation turns them into timer messages. */
-export function pinnedDelays(broker: ScheduleContext): PinnedMessages {
+export function pinnedDelays(broker: ForwardingContext): PinnedMessages {
   const { store, platform } = broker
   return {
     name: 'delayed',

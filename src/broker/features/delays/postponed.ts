@@ -4,19 +4,6 @@ import { AT_ONCE, type DueJob, DueWork, NEVER } from '../due/index.ts'
 import type { ScheduleContext } from '../pending/context.ts'
 import { deliveryAt } from '../pending/delivery.ts'
 
-type Needs = Pick<
-  ScheduleContext,
-  | 'platform'
-  | 'logger'
-  | 'config'
-  | 'store'
-  | 'topics'
-  | 'stats'
-  | 'otherGroups'
-  | 'sendPauses'
-  | 'storeHost'
->
-
 /** By log position. */
 export const POSTPONED = new ValueMap(
   'postponedDelays',
@@ -30,11 +17,11 @@ const POLL_INTERVAL_MS = 1_000
  * records which. Each is delivered once it has been repaired.
  */
 export class PostponedDelays {
-  readonly #broker: Needs
+  readonly #broker: ScheduleContext
   readonly #term: LeaderTerm
   readonly #work: DueWork<{ readonly physicalOffset: number }>
 
-  constructor(broker: Needs, term: LeaderTerm) {
+  constructor(broker: ScheduleContext, term: LeaderTerm) {
     this.#broker = broker
     this.#term = term
     this.#work = new DueWork(broker, term, {

@@ -97,7 +97,6 @@ async function peek(
     messages: result.messageCount,
     bytes: result.bytes,
     tookMs: platform.clock.monotonicMs() - startedMs,
-    behindBytes: result.behindBytes,
     lastStoreMs: result.lastStoreTimestamp
   })
 }

@@ -26,8 +26,8 @@ import { EarlierDeadLetters } from '../../core/earlierDeadLetters.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { originIdOf } from '../../core/originId.ts'
 import { storedBytes } from '../../core/stats/index.ts'
+import type { MetadataContext } from '../../metadata/context.ts'
 import { newTopic } from '../../metadata/topics/index.ts'
-import type { ProduceContext } from '../../produce/context.ts'
 import {
   ILLEGAL,
   IN_CHOSEN_QUEUE,
@@ -85,11 +85,11 @@ export interface FailedCopy {
  * and protocol. One instance per leader term.
  */
 export class FailedMessages {
-  readonly #broker: ProduceContext
+  readonly #broker: MetadataContext
   readonly #term: LeaderTerm
   readonly #validator: SendValidator
 
-  constructor(broker: ProduceContext, term: LeaderTerm, validator: SendValidator) {
+  constructor(broker: MetadataContext, term: LeaderTerm, validator: SendValidator) {
     this.#broker = broker
     this.#term = term
     this.#validator = validator

@@ -284,14 +284,13 @@ export class KeyDispatcherPool {
   #found(pop: PopRequest, delivery: KeyedDelivery): RemotingCommand {
     const { stats, platform, config, store } = this.#broker
     const tookMs = platform.clock.monotonicMs() - pop.arrivedMs
-    for (const { queueId, position, stored } of delivery.messages) {
+    for (const { queueId, stored } of delivery.messages) {
       // Cancellations need this in case the topic is later no longer ordered by key.
       store.reader.markDelivered(pop.topic, queueId, getQueueOffset(stored, 0))
       stats.recordGet(pop.group, pop.topic, queueId, {
         messages: 1,
         bytes: stored.length,
         tookMs,
-        behindBytes: store.lookups.endPosition - position - stored.length,
         lastStoreMs: getStoreTimestamp(stored, 0)
       })
     }

@@ -95,7 +95,7 @@ export interface KeyPolicy {
 }
 
 export function policyOf(group: GroupSettings): KeyPolicy {
-  const attributes = (group['attributes'] ?? {}) as Record<string, string | undefined>
+  const attributes = group.attributes ?? {}
   const holds = attributes['key.on.exhausted'] === 'HOLD'
   const rate = Number(attributes['key.max.rate'] ?? 0) || Number.POSITIVE_INFINITY
   // A client that abandons a message continues with the next one of the same response.

@@ -8,8 +8,7 @@ import {
   MessageProperty,
   ResponseCode
 } from '../../../protocol/index.ts'
-import type { Store, TopicSettings } from '../../../store/index.ts'
-import { LIGHT_BYTES } from '../../../store/index.ts'
+import { LIGHT_BYTES, type Store, type TopicSettings } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
 import type { FairLimit, FairLimits } from '../../core/limits/index.ts'
 import { isOwnClient } from '../../metadata/clients/clientInfo.ts'

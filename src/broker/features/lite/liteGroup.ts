@@ -1,8 +1,5 @@
 import { type GroupSettings, liteParentOf } from '../../../store/index.ts'
 
-/** Maximum number of lite topics per client, unless `lite.sub.client.quota` is set. */
-const QUOTA = 2_000
-
 /** A consumer group for the lite topics of one parent, by its attributes (5.5). */
 export interface LiteGroup {
   readonly parent: string
@@ -10,7 +7,6 @@ export interface LiteGroup {
   readonly isExclusive: boolean
   /** Whether clients receive the messages of all lite topics of the parent. */
   readonly isWildcard: boolean
-  readonly quota: number
   /** Whether a lite topic's offset is reset when another client takes it over. */
   readonly resetsOnTakeover: boolean
   /** Whether a lite topic's offset is reset when a client unsubscribes. */
@@ -21,13 +17,12 @@ export interface LiteGroup {
 export function liteGroupOf(group: GroupSettings | undefined): LiteGroup | null {
   const parent = liteParentOf(group)
   if (parent === null) return null
-  const attributes = group!['attributes'] as Readonly<Record<string, string>>
+  const attributes = group!.attributes!
   const isOn = (name: string): boolean => attributes[name]?.toLowerCase() === 'true'
   return {
     parent,
     isExclusive: attributes['lite.sub.model'] === 'Exclusive',
     isWildcard: attributes['lite.sub.wildcard'] !== undefined,
-    quota: Number(attributes['lite.sub.client.quota'] ?? QUOTA),
     resetsOnTakeover: isOn('lite.sub.reset.offset.exclusive'),
     resetsOnUnsubscribe: isOn('lite.sub.reset.offset.unsubscribe')
   }

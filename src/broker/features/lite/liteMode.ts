@@ -294,8 +294,8 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
 
   /** Counts for the parent: statistics of a million lite topics would not fit. */
   protected override count(pop: PopRequest, queues: readonly PoppedQueue[], tookMs: number): void {
-    const { behindBytes, lastStoreMs } = queues.at(-1)!
-    const delivered = { messages: 0, bytes: 0, tookMs, behindBytes, lastStoreMs }
+    const { lastStoreMs } = queues.at(-1)!
+    const delivered = { messages: 0, bytes: 0, tookMs, lastStoreMs }
     for (const { offsets, bytes } of queues) {
       delivered.messages += offsets.length
       delivered.bytes += bytes

@@ -136,17 +136,17 @@ export async function liteFailures(
   return failures
 }
 
+function setOffsets(term: LeaderTerm, store: Store, group: string, offsets: ConsumerOffset[]) {
+  return term.execute({ type: 'setOffsets', offsets: endingBatches(store, offsets) }, { group })
+}
+
 /** Moves the group to a time in each of its lite topics, in several commands if there are many. */
 export async function resetLite(reset: Reset, broker: Needs): Promise<void> {
   const { store, platform } = broker
   const { term, group, timestamp, force } = reset
   await resetStart(reset, store)
   const offsets: ConsumerOffset[] = []
-  const flush = () =>
-    term.execute(
-      { type: 'setOffsets', offsets: endingBatches(store, offsets.splice(0)) },
-      { group }
-    )
+  const flush = () => setOffsets(term, store, group, offsets.splice(0))
   const yielder = new Yielder(platform.clock)
   await eachQueue(reset.topic.topicName, group, yielder, broker, async ({ name: topic }) => {
     const offset =
@@ -175,11 +175,7 @@ export async function cloneLite(
   await term.execute(LITE_STARTS.put(group, [parent, position]), { group })
   const readsAll = liteGroupOf(groups.find(group))?.isWildcard === true
   const offsets: ConsumerOffset[] = []
-  const flush = () =>
-    term.execute(
-      { type: 'setOffsets', offsets: endingBatches(store, offsets.splice(0)) },
-      { group }
-    )
+  const flush = () => setOffsets(term, store, group, offsets.splice(0))
   const yielder = new Yielder(platform.clock)
   for (const queue of queuesOf(store, parent)) {
     const topic = queue.name

@@ -1,4 +1,15 @@
 import type { ForwardingContext } from '../forwarding/context.ts'
 
-/** The services that deliver messages at a later time. */
-export type ScheduleContext = ForwardingContext
+/** What a service needs to deliver messages at a later time. */
+export type ScheduleContext = Pick<
+  ForwardingContext,
+  | 'platform'
+  | 'logger'
+  | 'config'
+  | 'store'
+  | 'topics'
+  | 'stats'
+  | 'otherGroups'
+  | 'sendPauses'
+  | 'storeHost'
+>

@@ -106,7 +106,6 @@ export class PopReplayer {
       mark: markOf(pop, topic),
       messages: asDelivered(this.#broker, pop, taken, batch, stored),
       bytes,
-      behindBytes: 0,
       lastStoreMs: getStoreTimestamp(stored.at(-1)!, 0),
       done: Promise.resolve(true)
     })

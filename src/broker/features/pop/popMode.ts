@@ -96,12 +96,11 @@ export abstract class PopMode extends QueueProgress {
   }
 
   protected count(pop: PopRequest, queues: readonly PoppedQueue[], tookMs: number): void {
-    for (const { topic, queueId, offsets, bytes, behindBytes, lastStoreMs } of queues)
+    for (const { topic, queueId, offsets, bytes, lastStoreMs } of queues)
       this.broker.stats.recordGet(pop.group, topic, queueId, {
         messages: offsets.length,
         bytes,
         tookMs,
-        behindBytes,
         lastStoreMs,
         nextOffset: offsets.at(-1)! + 1
       })

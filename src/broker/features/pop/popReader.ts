@@ -452,7 +452,6 @@ export class PopReader {
       offsets,
       messages,
       bytes: result.bytes,
-      behindBytes: result.behindBytes,
       lastStoreMs: result.lastStoreTimestamp,
       done
     })

@@ -19,7 +19,6 @@ export interface PoppedQueue extends PopQueueRef {
   readonly offsets: readonly number[]
   readonly messages: readonly Buffer[]
   readonly bytes: number
-  readonly behindBytes: number
   readonly lastStoreMs: number
   /** Resolves to whether the command applied as proposed. */
   readonly done: Promise<boolean>

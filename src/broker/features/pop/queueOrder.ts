@@ -31,6 +31,5 @@ function readsByPriority(
   chance: number
 ): boolean {
   if (order || !hasPriorities(topic)) return false
-  const attributes = broker.groups.find(group)?.['attributes'] as Record<string, string> | undefined
-  return chance < Number(attributes?.['priority.factor'] ?? 100)
+  return chance < Number(broker.groups.find(group)?.attributes?.['priority.factor'] ?? 100)
 }

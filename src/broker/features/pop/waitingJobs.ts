@@ -136,7 +136,6 @@ export class WaitingJobs {
     const mark = markOf(pop, topic)
     const counts = {
       bytes: message.length,
-      behindBytes: 0,
       lastStoreMs: getStoreTimestamp(message, 0)
     }
     taken.queues.push(

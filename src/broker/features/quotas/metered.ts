@@ -3,8 +3,7 @@
 import { brokerRules, needsOf } from '../../../access/index.ts'
 import { fieldText, type RemotingCommand } from '../../../protocol/index.ts'
 import type { Handler, HandlerResult } from '../../core/handler.ts'
-import type { QuotaRejection } from '../../core/metering.ts'
-import { quotaResponse, untilReadable } from '../../core/metering.ts'
+import { type QuotaRejection, quotaResponse, untilReadable } from '../../core/metering.ts'
 import type { AccountUsage } from './accountUsage.ts'
 import type { QuotaContext } from './quotas.ts'
 

@@ -1,7 +1,7 @@
 import type { MemoryBudget } from '../../../platform/index.ts'
 import type { Handlers } from '../../core/handler.ts'
 import type { FairLimits } from '../../core/limits/index.ts'
-import type { ProduceContext } from '../../produce/context.ts'
+import type { MetadataContext } from '../../metadata/context.ts'
 import type { SendPath } from '../../produce/send/index.ts'
 import { relayedPush } from './push.ts'
 import { replyHandlers } from './replyHandler.ts'
@@ -14,6 +14,6 @@ export function requestReplyHandlers(
   path: SendPath,
   limits: FairLimits,
   memory: MemoryBudget
-): Handlers<ProduceContext> {
+): Handlers<MetadataContext> {
   return { ...replyHandlers(path, limits, memory), ...relayedPush }
 }

@@ -10,10 +10,10 @@ import {
   responseTo
 } from '../../../protocol/index.ts'
 import type { Handlers } from '../../core/handler.ts'
-import type { ProduceContext } from '../../produce/context.ts'
+import type { MetadataContext } from '../../metadata/context.ts'
 
 type Needs = Pick<
-  ProduceContext,
+  MetadataContext,
   'platform' | 'logger' | 'store' | 'members' | 'producers' | 'address'
 >
 
@@ -84,7 +84,7 @@ async function pushElsewhere(broker: Needs, clientId: string, push: Push): Promi
  * Handles 326 from another member: pushes to a client that is connected here. Clients only receive
  * this code.
  */
-export const relayedPush: Handlers<ProduceContext> = {
+export const relayedPush: Handlers<MetadataContext> = {
   async PUSH_REPLY_MESSAGE_TO_CLIENT(command, caller, broker): Promise<RemotingCommand> {
     const { replyToClient: clientId, ...fields }: Push['fields'] = command.extFields ?? {}
     if (!caller.forwarded || clientId === undefined)

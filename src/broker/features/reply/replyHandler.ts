@@ -19,13 +19,13 @@ import { clientOf } from '../../core/caller.ts'
 import type { Caller, Handle, Handlers } from '../../core/handler.ts'
 import type { FairLimit, FairLimits } from '../../core/limits/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
-import type { ProduceContext } from '../../produce/context.ts'
+import type { MetadataContext } from '../../metadata/context.ts'
 import type { SendPath } from '../../produce/send/index.ts'
 import { AT_ONCE, BUSY, ILLEGAL, noTopic } from '../../produce/validation/index.ts'
 import { pushReply } from './push.ts'
 
 type Needs = Pick<
-  ProduceContext,
+  MetadataContext,
   | 'platform'
   | 'logger'
   | 'config'
@@ -55,7 +55,7 @@ export function replyHandlers(
   path: SendPath,
   limits: FairLimits,
   memory: MemoryBudget
-): Handlers<ProduceContext> {
+): Handlers<MetadataContext> {
   const load = { replies: new QuotaUsage(), bytes: new QuotaUsage() }
   const limitOf = (name: string, usage: QuotaUsage, max: number): FairLimit =>
     limits.add({ name, ownedBy: 'client', usage: () => usage, max: () => max })
@@ -66,7 +66,7 @@ export function replyHandlers(
     bufferLimit(memory, 'pendingReplies')
   )
   memory.shares.input.track(() => load.bytes.total)
-  const handle: Handle<RemotingCommand, ProduceContext> = async (request, caller, broker) => {
+  const handle: Handle<RemotingCommand, MetadataContext> = async (request, caller, broker) => {
     const bytes = request.body?.length ?? 0
     const reply = new Reply(path, request, caller, broker)
     const user = caller.account || (reply.requester ?? '')

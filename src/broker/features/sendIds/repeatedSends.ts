@@ -14,14 +14,14 @@ import { APPEND_TIMEOUT_MS, bindSendId, type SendPosition } from '../../../store
 import type { Caller } from '../../core/caller.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import type { ProduceContext } from '../../produce/context.ts'
+import type { MetadataContext } from '../../metadata/context.ts'
 import type { SendPath } from '../../produce/send/index.ts'
 import { SendWaiter } from '../../produce/send/waiters.ts'
 import type { SendIds } from '../../produce/stages.ts'
 import { recallHandle } from '../timers/recallHandle.ts'
 import { storedSend } from './storedSend.ts'
 
-type Needs = Pick<ProduceContext, 'platform' | 'config' | 'store' | 'topics'>
+type Needs = Pick<MetadataContext, 'platform' | 'config' | 'store' | 'topics'>
 
 /** Slots of the cache of accepted ids, a power of 2. */
 const ACCEPTED_SLOTS = 8_192

@@ -34,8 +34,6 @@ export interface StoredSend {
   readonly physicalOffset: number
   readonly storeTimestamp: number
   readonly isHalf: boolean
-  /** Whether it was stored in its own queue, not as a delayed or half message. */
-  readonly isQueued: boolean
   /** Delivery time, ms since 1970; null if the message has none. */
   readonly dueMs: number | null
 }
@@ -63,7 +61,6 @@ export function storedSend(bytes: Uint8Array, at: number): StoredSend | null {
     queueOffset: getQueueOffset(buffer, at),
     physicalOffset: getPhysicalOffset(buffer, at),
     storeTimestamp: getStoreTimestamp(buffer, at),
-    isQueued: !diverted,
     isHalf: storedTopic === SystemTopic.TRANS_HALF,
     dueMs: storedTopic === SystemTopic.TIMER ? dueTime(buffer, properties) : null
   }

@@ -5,6 +5,7 @@ import type { Handlers } from '../../core/handler.ts'
 import { idRejection } from '../../metadata/clients/index.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
 import { keyOf, queuesOf, requestedOf } from '../../metadata/locks/lockQueues.ts'
+import { lockKey } from '../../metadata/locks/pendingUnlocks.ts'
 
 /**
  * Queue locks that a slave grants while it acts as master. A lock of the master stays valid here
@@ -46,7 +47,7 @@ export class ActingLocks {
     const nowMs = this.#store.raft.timeMs()
     const free = queues.filter(queue => {
       const owner = this.#store.tables.lockOwner(group, queue, nowMs)
-      return owner === null || owner === clientId || this.#released.has(nameOf(group, queue))
+      return owner === null || owner === clientId || this.#released.has(lockKey(group, queue))
     })
     return this.#locks.lock(group, clientId, free, nowMs)
   }
@@ -56,10 +57,6 @@ export class ActingLocks {
     this.#locks.unlock(group, clientId, queues)
     for (const queue of queues)
       if (this.#store.tables.lockOwner(group, queue, nowMs) === clientId)
-        this.#released.add(nameOf(group, queue))
+        this.#released.add(lockKey(group, queue))
   }
-}
-
-function nameOf(group: string, { topic, queueId }: QueueRef): string {
-  return `${group}@${topic}@${queueId}`
 }

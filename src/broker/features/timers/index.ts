@@ -1,6 +1,6 @@
 import { ON_DISK } from '../../core/families.ts'
 import type { Feature } from '../../core/feature.ts'
-import type { ScheduleContext } from '../pending/context.ts'
+import type { ForwardingContext } from '../forwarding/context.ts'
 import { pinnedTimers } from './pinned.ts'
 import { mayHaveMoved, recallMessage, recordMovedTimers } from './recall.ts'
 import { switchTimerEngine } from './switchEngine.ts'
@@ -11,9 +11,9 @@ export { mayHaveMoved, recordMovedTimers, TimerService }
 
 /** Timer messages, which specify their own delivery time. */
 export function timedMessages(
-  broker: ScheduleContext,
+  broker: ForwardingContext,
   timers: TimerService
-): Feature<ScheduleContext> {
+): Feature<ForwardingContext> {
   return {
     handlers: () => ({ ...recallMessage(timers), ...switchTimerEngine }),
     send: timedSends(broker),

@@ -6,7 +6,7 @@ import {
   RELOCATION_PAUSE_MS,
   SIZE_SAMPLES
 } from '../../core/pinned.ts'
-import type { ScheduleContext } from '../pending/context.ts'
+import type { ForwardingContext } from '../forwarding/context.ts'
 import type { TimerService } from './timerService.ts'
 
 /** Maximum number of timer messages per lookup. */
@@ -14,7 +14,7 @@ const TIMERS_MAX = 16_384
 
 /** Pins timer messages. Each copy is stored in the entry that marks the original as done. */
 export function pinnedTimers(
-  { store, platform }: ScheduleContext,
+  { store, platform }: ForwardingContext,
   service: TimerService
 ): PinnedMessages {
   const move = async (timers: readonly TimerRef[]): Promise<number> => {

@@ -17,8 +17,8 @@ import { recordedGroups } from '../../cluster/registration/storedGroups.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import type { ForwardingContext } from '../forwarding/context.ts'
 import { forwardToGroup } from '../forwarding/forward.ts'
-import type { ScheduleContext } from '../pending/context.ts'
 import { parseRecallHandle, type RecallHandle } from './recallHandle.ts'
 import { mayHaveBeenDue } from './timedDeliveries.ts'
 import type { TimerService } from './timerService.ts'
@@ -49,7 +49,7 @@ export async function recordMovedTimers(term: LeaderTerm, { tables }: Store): Pr
  * a tombstone that takes effect at the due time; here the message is already cancelled when the
  * response is sent.
  */
-export function recallMessage(timers: TimerService): Handlers<ScheduleContext> {
+export function recallMessage(timers: TimerService): Handlers<ForwardingContext> {
   return {
     async RECALL_MESSAGE(request, caller, broker) {
       const response = await recall(
@@ -72,7 +72,7 @@ async function recall(
   request: RequestOf<'RECALL_MESSAGE'>,
   sender: Sender,
   account: string,
-  broker: ScheduleContext
+  broker: ForwardingContext
 ): Promise<RemotingCommand> {
   const handle = checked(broker, request.header.topic, request.header.recallHandle)
   if ('code' in handle) return handle
@@ -133,7 +133,7 @@ async function recall(
 async function recallElsewhere(
   request: RemotingCommand,
   account: string,
-  broker: ScheduleContext
+  broker: ForwardingContext
 ): Promise<RemotingCommand | null> {
   let recalled: RemotingCommand | null = null
   for (const [name, { state }] of recordedGroups(broker)) {
@@ -152,7 +152,7 @@ function isGone(state: GroupState | undefined): boolean {
 }
 
 function checked(
-  broker: ScheduleContext,
+  broker: ForwardingContext,
   topic: string,
   text: string
 ): RecallHandle | RemotingCommand {
@@ -186,7 +186,7 @@ function illegal(remark: string): RemotingCommand {
  * Resolves to null if an unreadable one may be among them.
  */
 async function findWaiting(
-  { store }: ScheduleContext,
+  { store }: ForwardingContext,
   { topic, uniqueKey, dueMs }: RecallHandle
 ): ReturnType<typeof findTimers> {
   const having = (name: string, ms: number) =>

@@ -1,6 +1,6 @@
 import { ResponseCode, response } from '../../../protocol/index.ts'
 import type { Handlers } from '../../core/handler.ts'
-import type { ScheduleContext } from '../pending/context.ts'
+import type { ForwardingContext } from '../forwarding/context.ts'
 
 const FILE_TIME_WHEEL = 'F'
 const ROCKSDB_TIMELINE = 'R'
@@ -9,7 +9,7 @@ const ROCKSDB_TIMELINE = 'R'
  * SWITCH_TIMER_ENGINE (5001, 5.5). Timer messages have one engine here, which stands for RocketMQ's
  * time wheel; the other is rejected with the remark of a broker that was started without it.
  */
-export const switchTimerEngine: Handlers<ScheduleContext> = {
+export const switchTimerEngine: Handlers<ForwardingContext> = {
   SWITCH_TIMER_ENGINE(request, _caller, { config }) {
     const rejected = (remark: string) => response(ResponseCode.INVALID_PARAMETER, remark)
     if (!config.values.timerWheelEnable) return rejected('broker timerWheelEnable is false')

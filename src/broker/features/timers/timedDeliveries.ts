@@ -19,19 +19,6 @@ import { judgeDelayLevel, judgeTimerDelay, MisdatedTimers } from './misdatedTime
 import { TimerClaims } from './timerClaims.ts'
 import { TimerCursor } from './timerCursor.ts'
 
-type Needs = Pick<
-  ScheduleContext,
-  | 'platform'
-  | 'logger'
-  | 'config'
-  | 'store'
-  | 'topics'
-  | 'stats'
-  | 'otherGroups'
-  | 'sendPauses'
-  | 'storeHost'
->
-
 const IN_FLIGHT_ENTRIES_MAX = 8
 const READS_MAX = 64
 const SLEEP_MS_MAX = 500
@@ -42,7 +29,7 @@ const SLEEP_MS_MAX = 500
  * may be hours off.
  */
 export class TimedDeliveries {
-  readonly #broker: Needs
+  readonly #broker: ScheduleContext
   readonly #work: DueWork<TimerRef>
   readonly #cursor: TimerCursor
   /** Each has its own cursor, so that a long delay level holds up no other delay. */
@@ -53,7 +40,7 @@ export class TimedDeliveries {
   /** The earliest due time of the timers whose claims were released during this round. */
   #releasedMs = NEVER
 
-  constructor(broker: Needs, term: LeaderTerm) {
+  constructor(broker: ScheduleContext, term: LeaderTerm) {
     const { store } = broker
     this.#broker = broker
     this.#misdated = [judgeTimerDelay, judgeDelayLevel(broker.config.settings.delayLevelsMs)].map(
@@ -236,7 +223,10 @@ export function timersDone(
  * Returns whether a message with this due time may have been delivered. The wall clock cannot show
  * that, because it may have been set back since the delivery; store times never decrease.
  */
-export function mayHaveBeenDue(storeClock: Needs['store']['storeClock'], dueMs: number): boolean {
+export function mayHaveBeenDue(
+  storeClock: ScheduleContext['store']['storeClock'],
+  dueMs: number
+): boolean {
   return dueMs <= storeClock.maxStoreTimeMs()
 }
 

@@ -4,7 +4,7 @@ import {
   ResponseCode,
   SystemTopic
 } from '../../../protocol/index.ts'
-import type { ProduceContext } from '../../produce/context.ts'
+import type { MetadataContext } from '../../metadata/context.ts'
 import type { SendStage } from '../../produce/stages.ts'
 import {
   ILLEGAL,
@@ -47,7 +47,7 @@ export function slotTime(dueMs: number, precisionMs: number): number {
 }
 
 /** Turns a message into a timer message, unless it has a delay level or its time has passed. */
-export function timedSends(broker: Pick<ProduceContext, 'config' | 'store'>): SendStage {
+export function timedSends(broker: Pick<MetadataContext, 'config' | 'store'>): SendStage {
   return {
     selectedBy: Selector.timer,
     prepare: (message, { topicName }) =>
@@ -62,7 +62,7 @@ export function timedSends(broker: Pick<ProduceContext, 'config' | 'store'>): Se
 function schedule(
   message: NewMessage,
   topic: string,
-  { config, store }: Pick<ProduceContext, 'config' | 'store'>
+  { config, store }: Pick<MetadataContext, 'config' | 'store'>
 ): SendRejection | null {
   const nowMs = store.storeClock.wallMs()
   const { values, settings } = config

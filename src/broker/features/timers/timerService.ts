@@ -1,23 +1,12 @@
 import type { MessageInput, TimerRef } from '../../../store/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { type DueJob, storeOnce } from '../due/index.ts'
+import type { ForwardingContext } from '../forwarding/context.ts'
 import type { ScheduleContext } from '../pending/context.ts'
 import { earlyDeliveryAt } from '../pending/delivery.ts'
 import { mayHaveBeenDue, TimedDeliveries, timersDone } from './timedDeliveries.ts'
 
-type Needs = Pick<
-  ScheduleContext,
-  | 'platform'
-  | 'logger'
-  | 'config'
-  | 'store'
-  | 'term'
-  | 'topics'
-  | 'stats'
-  | 'otherGroups'
-  | 'sendPauses'
-  | 'storeHost'
->
+type Needs = ScheduleContext & Pick<ForwardingContext, 'term'>
 
 /** Maximum number of relocated messages in one entry. */
 const MOVES_MAX = 256

@@ -12,10 +12,10 @@ import {
 } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
 import type { ClientInfo } from '../../metadata/clients/index.ts'
-import type { ProduceContext } from '../../produce/context.ts'
+import type { MetadataContext } from '../../metadata/context.ts'
 import { checkBody, type HalfMessage, mayResolve } from './halfMessage.ts'
 
-type Needs = Pick<ProduceContext, 'producers' | 'gate'>
+type Needs = Pick<MetadataContext, 'producers' | 'gate'>
 
 /** Buffered output of a producer above which it gets no more checks, in bytes. */
 const BUFFERED_BYTES_MAX = 1_048_576

@@ -16,8 +16,8 @@ import { clientOf } from '../../core/caller.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
 import type { Handlers } from '../../core/handler.ts'
 import { withReservation } from '../../core/reserving.ts'
+import type { ForwardingContext } from '../forwarding/context.ts'
 import { forwardIfQueueMoved } from '../forwarding/lateMessages.ts'
-import type { ScheduleContext } from '../pending/context.ts'
 import type { TransactionCloser } from './endings.ts'
 import { committedMessage, type HalfMessage, mayResolve, readHalf } from './halfMessage.ts'
 import { countEnded } from './metrics.ts'
@@ -45,8 +45,8 @@ interface EndRequest {
  */
 export function endTransaction(
   endings: TransactionCloser,
-  { limits, config }: Pick<ScheduleContext, 'limits' | 'config'>
-): Handlers<ScheduleContext> {
+  { limits, config }: Pick<ForwardingContext, 'limits' | 'config'>
+): Handlers<ForwardingContext> {
   const running = new QuotaUsage()
   const limit = limits.add({
     name: 'endTransactionPoolQueueCapacity',
@@ -92,7 +92,7 @@ export function endTransaction(
 async function applyDecision(
   end: EndRequest,
   endings: TransactionCloser,
-  broker: ScheduleContext,
+  broker: ForwardingContext,
   memory: MemoryReservation
 ): Promise<RemotingCommand> {
   const bytes = await memory.load(DeliveryPool.append, () =>
@@ -133,7 +133,7 @@ async function applyDecision(
 function rejectionOf(
   end: EndRequest,
   half: HalfMessage,
-  broker: ScheduleContext
+  broker: ForwardingContext
 ): RemotingCommand | null {
   if (!mayResolve(broker.gate, end.sender, end.account, half)) {
     const denied = { ...end.sender, user: end.account || end.sender.user }

@@ -1,10 +1,10 @@
 import { KeyedMutex, pause } from '../../../platform/index.ts'
 import { type AppendRejection, CLUSTER, type MessageInput } from '../../../store/index.ts'
 import { storeOnce } from '../due/index.ts'
-import type { ScheduleContext } from '../pending/context.ts'
+import type { ForwardingContext } from '../forwarding/context.ts'
 
 type Needs = Pick<
-  ScheduleContext,
+  ForwardingContext,
   'platform' | 'logger' | 'config' | 'store' | 'term' | 'topics' | 'sendPauses' | 'stats'
 >
 

@@ -4,7 +4,7 @@ import {
   ResponseCode,
   SystemTopic
 } from '../../../protocol/index.ts'
-import type { ProduceContext } from '../../produce/context.ts'
+import type { MetadataContext } from '../../metadata/context.ts'
 import type { SendStage } from '../../produce/stages.ts'
 import {
   BUSY,
@@ -22,7 +22,7 @@ const UNIQUE_KEY_NAME = Buffer.from(MessageProperty.UNIQ_KEY)
 const TOO_MANY = 'too many transactions are undecided: end them, or raise maxTransactionsInDoubt'
 
 /** Turns a message into a half message, whatever its delay level. */
-export function halfSends({ config, store, gate, limits }: ProduceContext): SendStage {
+export function halfSends({ config, store, gate, limits }: MetadataContext): SendStage {
   // With access control, topics have owners, but any client can use any producer group name.
   const isByTopic = gate.isOn
   const limit = limits.add({

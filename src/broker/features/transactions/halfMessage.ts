@@ -24,7 +24,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { MessageInput } from '../../../store/index.ts'
 import type { Gate } from '../../core/access.ts'
-import type { ProduceContext } from '../../produce/context.ts'
+import type { MetadataContext } from '../../metadata/context.ts'
 import { presentQueue } from '../forwarding/queues.ts'
 import { copyForTopic } from '../pending/delivery.ts'
 
@@ -82,7 +82,7 @@ export function mayResolve(
  * properties of the half message, TRAN_MSG, REAL_TOPIC and REAL_QID included, with the commit bits.
  * If the topic has fewer queues now, the message goes to an existing one.
  */
-export function committedMessage(half: HalfMessage, broker: ProduceContext): MessageInput {
+export function committedMessage(half: HalfMessage, broker: MetadataContext): MessageInput {
   const { bytes, realTopic, realQueueId } = half
   const queueId = presentQueue(broker, realTopic, realQueueId)
   const message = copyForTopic(bytes, realTopic, queueId, broker.storeHost)

@@ -1,5 +1,5 @@
 import type { Feature } from '../../core/feature.ts'
-import type { ScheduleContext } from '../pending/context.ts'
+import type { ForwardingContext } from '../forwarding/context.ts'
 import { TransactionCloser } from './endings.ts'
 import { endTransaction } from './endTransaction.ts'
 import { halfSends } from './half.ts'
@@ -10,9 +10,9 @@ import { TransactionChecks } from './transactionChecks.ts'
 
 /** Transactional messages: commit, rollback, and checks of unresolved transactions. */
 export function transactions(
-  broker: ScheduleContext,
+  broker: ForwardingContext,
   hide: (stored: Buffer) => Promise<void>
-): Feature<ScheduleContext> {
+): Feature<ForwardingContext> {
   const endings = new TransactionCloser(broker)
   // Without a producer to check them, a group's transactions would be abandoned.
   broker.producers.isAwaited = group => broker.store.tables.transactionUsage.of(group) > 0

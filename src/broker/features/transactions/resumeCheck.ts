@@ -3,7 +3,7 @@ import { clientOf } from '../../core/caller.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
 import type { Handlers } from '../../core/handler.ts'
 import { quotaResponse } from '../../core/metering.ts'
-import type { ProduceContext } from '../../produce/context.ts'
+import type { MetadataContext } from '../../metadata/context.ts'
 import { resolveRejection } from '../accounts/auth/index.ts'
 import { resumedMessage } from './halfMessage.ts'
 
@@ -16,7 +16,7 @@ const IMPOSSIBLE = 'Exception was thrown when putting message back to RMQ_SYS_TR
  */
 export const resumeCheck = (
   resolve: (stored: Buffer) => Promise<void>
-): Handlers<ProduceContext> => ({
+): Handlers<MetadataContext> => ({
   async RESUME_CHECK_HALF_MESSAGE(request, caller, broker) {
     const { store } = broker
     const id = parseOffsetMessageId(request.header.msgId)

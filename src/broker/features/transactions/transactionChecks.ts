@@ -5,7 +5,7 @@ import type { UnresolvedTransaction } from '../../../store/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { newTopic } from '../../metadata/topics/index.ts'
 import { AT_ONCE, DueQueue, DueWork } from '../due/index.ts'
-import type { ScheduleContext } from '../pending/context.ts'
+import type { ForwardingContext } from '../forwarding/context.ts'
 import { OfflineProducerGroups } from './absentGroups.ts'
 import { CheckProducers, checkCommand } from './checkProducers.ts'
 import type { TransactionCloser } from './endings.ts'
@@ -17,7 +17,7 @@ import { abandonedMessage, type HalfMessage, readHalf } from './halfMessage.ts'
  */
 const GRPC_RECONNECT_MS = 11 * 60_000
 type Needs = Pick<
-  ScheduleContext,
+  ForwardingContext,
   | 'platform'
   | 'logger'
   | 'config'

@@ -12,15 +12,15 @@ export class PendingUnlocks {
   }
 
   has(group: string, queue: QueueRef): boolean {
-    return this.#numbers.has(keyOf(group, queue))
+    return this.#numbers.has(lockKey(group, queue))
   }
 
   /** Records an unlock that is about to be proposed. */
   add(group: string, queues: readonly QueueRef[]): void {
     this.#lastNumber += 1
     for (const queue of queues) {
-      this.#numbers.delete(keyOf(group, queue))
-      this.#numbers.set(keyOf(group, queue), this.#lastNumber)
+      this.#numbers.delete(lockKey(group, queue))
+      this.#numbers.set(lockKey(group, queue), this.#lastNumber)
     }
   }
 
@@ -36,6 +36,6 @@ export class PendingUnlocks {
   }
 }
 
-function keyOf(group: string, { topic, queueId }: QueueRef): string {
+export function lockKey(group: string, { topic, queueId }: QueueRef): string {
   return `${group}@${topic}@${queueId}`
 }

@@ -21,7 +21,7 @@ import type {
 } from '../../../store/index.ts'
 import type { AccountUsage } from '../../core/metering.ts'
 import { storedBytes } from '../../core/stats/index.ts'
-import type { ProduceContext } from '../context.ts'
+import type { MetadataContext } from '../../metadata/context.ts'
 import type { SendIds } from '../stages.ts'
 import { IN_BATCH, illegal, type SendRejection, type SendValidator } from '../validation/index.ts'
 import type { SendResponses } from './responses.ts'
@@ -82,7 +82,7 @@ export interface BatchSender extends SendOutcome {
  */
 export function putBatch(
   path: BatchSender,
-  broker: Pick<ProduceContext, 'config' | 'store' | 'term' | 'quotas'>,
+  broker: Pick<MetadataContext, 'config' | 'store' | 'term' | 'quotas'>,
   header: SendHeader,
   body: Buffer,
   target: SendTarget

@@ -1,5 +1,5 @@
 import type { Feature } from '../../core/feature.ts'
-import type { ProduceContext } from '../context.ts'
+import type { MetadataContext } from '../../metadata/context.ts'
 import { sendHandlers } from './sendHandler.ts'
 import { SendPath } from './sendPath.ts'
 
@@ -8,7 +8,7 @@ export { sendWith } from './sendHandler.ts'
 export { SendPath }
 
 /** Clients' sends. Most of them bypass the handlers, through `SendPath.takeFrame`. */
-export function sending(path: SendPath): Feature<ProduceContext> {
+export function sending(path: SendPath): Feature<MetadataContext> {
   return {
     handlers: () => sendHandlers(path),
     metrics: families =>

@@ -17,16 +17,15 @@ import { clientOf } from '../../core/caller.ts'
 import { EarlierDeadLetters } from '../../core/earlierDeadLetters.ts'
 import type { Caller, Handle, HandlerResult, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import type { ProduceContext } from '../context.ts'
+import type { MetadataContext } from '../../metadata/context.ts'
 import type { PendingSend } from '../stages.ts'
 import type { SendRejection } from '../validation/index.ts'
-import type { Append, SendTarget } from './batch.ts'
-import { putBatch } from './batch.ts'
+import { type Append, putBatch, type SendTarget } from './batch.ts'
 import type { SendPath } from './sendPath.ts'
 import type { ResponseRewrite } from './waiters.ts'
 
 type Needs = Pick<
-  ProduceContext,
+  MetadataContext,
   'admission' | 'config' | 'store' | 'term' | 'topics' | 'groups' | 'quotas' | 'stats'
 >
 
@@ -37,8 +36,8 @@ const EMPTY = Buffer.alloc(0)
  * that the hot path does not handle: new topics, last retries, forwarded sends, rejections, and
  * the stages that need the whole request.
  */
-export function sendHandlers(path: SendPath): Handlers<ProduceContext> {
-  const send: Handle<RemotingCommand, ProduceContext> = (request, caller, broker) => {
+export function sendHandlers(path: SendPath): Handlers<MetadataContext> {
+  const send: Handle<RemotingCommand, MetadataContext> = (request, caller, broker) => {
     const general = new GeneralSend(path, request, caller, broker, null)
     return general.handleByStage() ?? general.run()
   }

@@ -19,7 +19,7 @@ import type { AppendFailure } from '../../../store/index.ts'
 import type { Feature } from '../../core/feature.ts'
 import { fullDiskText } from '../../core/fullDisk.ts'
 import { storedBytes } from '../../core/stats/index.ts'
-import type { ProduceContext } from '../context.ts'
+import type { MetadataContext } from '../../metadata/context.ts'
 import { NO_SEND_IDS, NO_STAGES, type SendIds } from '../stages.ts'
 import { AT_ONCE, SENT, SendValidator } from '../validation/index.ts'
 import { type Append, type BatchSender, putBatch, type SendTarget } from './batch.ts'
@@ -29,7 +29,7 @@ import { SendResponses } from './responses.ts'
 import { SendWaiter } from './waiters.ts'
 
 type Needs = Pick<
-  ProduceContext,
+  MetadataContext,
   | 'platform'
   | 'config'
   | 'store'

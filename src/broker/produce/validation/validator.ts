@@ -14,8 +14,8 @@ import {
 } from '../../../protocol/index.ts'
 import type { MessageInput, TopicSettings } from '../../../store/index.ts'
 import type { AccountUsage } from '../../core/metering.ts'
+import type { MetadataContext } from '../../metadata/context.ts'
 import { LimitReachedError, PlacementError, queueCount } from '../../metadata/topics/index.ts'
-import type { ProduceContext } from '../context.ts'
 import { NO_STAGES, SendStages, type TopicStages } from '../stages.ts'
 import { typeProblem } from './messageType.ts'
 import { NewMessage, type Rules } from './newMessage.ts'
@@ -23,7 +23,7 @@ import { encodePair, PropertyScan } from './propertyScan.ts'
 import { forbidden, ILLEGAL, type SendRejection, unsupported } from './rejection.ts'
 
 type Needs = Pick<
-  ProduceContext,
+  MetadataContext,
   'platform' | 'admission' | 'config' | 'store' | 'topics' | 'quotas' | 'gate' | 'storeHost'
 >
 
@@ -363,7 +363,7 @@ export function noTopic(name: string): SendRejection {
  * Returns the properties that 5.3 adds to every message. Its consumers trace only messages with a
  * region.
  */
-function brokerPairs(broker: Pick<ProduceContext, 'config'>): Buffer {
+function brokerPairs(broker: Pick<MetadataContext, 'config'>): Buffer {
   const { clusterName, regionId, traceOn } = broker.config.settings
   return Buffer.concat([
     encodePair(MessageProperty.CLUSTER, clusterName),

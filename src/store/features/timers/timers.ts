@@ -252,7 +252,7 @@ export class TimerTable {
   }
 }
 
-/** Orders by due time, then by position. */
+/** Orders by due time, then by position, so that a list can continue after any entry. */
 export function compareTimers(a: TimerRef, b: TimerRef): number {
   return a.dueMs - b.dueMs || a.position - b.position
 }
