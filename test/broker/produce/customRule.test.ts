@@ -2,7 +2,7 @@
 import t from 'tap'
 import type { Feature } from '../../../src/broker/core/feature.ts'
 import { illegal } from '../../../src/broker/produce/validation/index.ts'
-import { ResponseCode } from '../../../src/protocol/index.ts'
+import { RequestCode, ResponseCode } from '../../../src/protocol/index.ts'
 import { serving, startBroker, TestClient } from '../helpers.ts'
 
 const KEYS = Buffer.from('KEYS')
@@ -28,4 +28,30 @@ t.test('a feature adds a rule for the sends to some topics', async t => {
     remark: 'orders need a key'
   })
   t.match(await client.send('Logs', 'x'), { code: ResponseCode.SUCCESS })
+})
+
+t.test('a rule sees the size of a retry, not that of the previous send', async t => {
+  const sizes: number[] = []
+  const recordsRetries: Feature = {
+    send: {
+      appliesTo: topic => topic.topicName === '%RETRY%G',
+      check({ bodyBytes }) {
+        sizes.push(bodyBytes)
+        return null
+      }
+    }
+  }
+  const broker = await startBroker(t, {}, { features: [recordsRetries] })
+  await serving(broker)
+  const client = new TestClient(t, broker.address)
+  await client.send('T', 'failed')
+  await client.send('T', 'a longer message')
+  await client.heartbeat('G', { T: {} })
+  const [failed] = await client.read('T', 0)
+  const fields = { offset: failed!.physicalOffset, group: 'G', delayLevel: 0, unitMode: false }
+
+  t.match(await client.invoke(RequestCode.CONSUMER_SEND_MSG_BACK, fields), {
+    code: ResponseCode.SUCCESS
+  })
+  t.strictSame(sizes, ['failed'.length])
 })

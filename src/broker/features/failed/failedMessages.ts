@@ -134,6 +134,7 @@ export class FailedMessages {
     const properties = this.#propertiesOf(failed, isDead)
     const origin = properties.get(MessageProperty.RETRY_TOPIC) ?? message.topic
     const waits = !isDead && failed.delay !== undefined
+    this.#validator.message.bodyBytes = message.body.length
     let rejection = this.#check(properties, target, queueId, waits)
     // The original properties fit before: drop the additions rather than the message. A consumer
     // that asks for a delay can retry by itself.
