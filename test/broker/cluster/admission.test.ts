@@ -84,6 +84,21 @@ t.test(
   }
 )
 
+t.test('a short lease of accounts does not lapse at a follower that keeps applying', async t => {
+  const { clock, raft, broker, admission } = stalling(false)
+  raft.status = () => ({ leaderCommit: raft.appliedIndex + 1 })
+  const config = { values: { accountsLeaseMillis: 1_000 } }
+  const needs = { ...broker, admission, config, gate: { isOn: true }, logger: silentLogger }
+  const lease = new AccountsLease(needs as never)
+  admission.rules.push(...lease.admission)
+  lease.start()
+  raft.appliedIndex += 1
+  clock.nowMs = 501
+  clock.fire()
+  clock.nowMs = 1_001
+  t.equal(admission.current().rejectLocal, null, 'when its next check is due')
+})
+
 t.test('after a failed transfer, no new write overtakes those that were held', async t => {
   const { raft, admission } = stalling(true)
   raft.isHandingOver = true

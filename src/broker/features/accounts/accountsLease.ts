@@ -79,8 +79,8 @@ export class AccountsLease {
     const wasRejecting = this.#isExpired && this.#starting === null
     const isLimited = gate.isOn && this.#leaseMs > 0
     this.#isExpired = isLimited && nowMs - this.#renewedMs > this.#leaseMs
-    // A lease that is shorter than the interval of its renewals must not lapse between them.
-    const endMs = this.#renewedMs + Math.max(this.#leaseMs, 2 * CHECK_MS)
+    // A short lease must not lapse between checks. A busy follower's renewal is one check old.
+    const endMs = this.#renewedMs + Math.max(this.#leaseMs, 3 * CHECK_MS)
     this.#endMs = isLimited && !store.raft.ready ? endMs : Number.POSITIVE_INFINITY
     if (isLimited) admission.update()
     if (!this.#isExpired || nowMs - this.#startedMs >= FIRST_WAIT_MS) {
