@@ -38,7 +38,7 @@ t.test('the core rejects each message that needs a feature, and serves on', asyn
     t.not(
       (await client.send('T', 'x', { props })).code,
       ResponseCode.SUCCESS,
-      Object.keys(props)[0]
+      Object.keys(props)[0]!
     )
   for (const topic of [SystemTopic.SCHEDULE, SystemTopic.TIMER, SystemTopic.TRANS_HALF])
     t.not((await client.send(topic, 'x')).code, ResponseCode.SUCCESS, topic)
