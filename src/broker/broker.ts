@@ -1,6 +1,5 @@
 import type { AccessGate, AuditFiles } from '../access/index.ts'
 import type { AdminContext } from './admin/context.ts'
-import type { Feature } from './core/feature.ts'
 import { LargeResponses } from './core/largeResponses.ts'
 import { type BrokerParts, CoreBroker } from './coreBroker.ts'
 import type { AccessControl } from './features/accounts/acl/index.ts'
@@ -23,7 +22,7 @@ interface FeatureParts {
   readonly openMigration: OpenMigration | undefined
   readonly auditFiles: AuditFiles | undefined
   readonly siteFile: SiteFile
-  readonly features: readonly Feature[]
+  readonly features: Features['all']
   /** Stops the broker and opens it again. */
   readonly restart: (reason: string) => void
 }

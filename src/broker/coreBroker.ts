@@ -40,6 +40,7 @@ import {
 } from './metadata/offsets/index.ts'
 import { TopicService } from './metadata/topics/index.ts'
 import { type SendPath, sending } from './produce/send/index.ts'
+import type { SendFeature } from './produce/stages.ts'
 import { requirements } from './requirements.ts'
 
 /** The clients' heartbeat interval of 30 s plus a margin, in ms. */
@@ -180,7 +181,11 @@ export abstract class CoreBroker implements ClusterContext, ConsumeContext {
   }
 
   /** Installs the features in the order in which they start, lead and stop. */
-  protected install(features: readonly Feature<this>[], sends: SendPath, paths: FastPaths): void {
+  protected install(
+    features: readonly SendFeature<this>[],
+    sends: SendPath,
+    paths: FastPaths
+  ): void {
     // The last one registers this broker as leader, after which clients connect.
     const all: Feature<this>[] = [
       requirements(this, features, this.#fail),

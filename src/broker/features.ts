@@ -53,6 +53,7 @@ import { TimerService, timedMessages } from './features/timers/index.ts'
 import { transactions } from './features/transactions/index.ts'
 import { PermitService, ReportService, SlotService } from './features/workers/index.ts'
 import { SendPath } from './produce/send/index.ts'
+import type { SendFeature } from './produce/stages.ts'
 
 type Whole = CoreBroker &
   AdminContext & {
@@ -65,7 +66,7 @@ type Whole = CoreBroker &
 /** The features of one broker, and the parts of them that its shared services need. */
 export interface Features {
   /** In the order in which they start, lead and stop. */
-  readonly all: readonly Feature<Whole>[]
+  readonly all: readonly SendFeature<Whole>[]
   readonly sends: SendPath
   readonly fastPaths: FastPaths
   readonly lite: LightUse
@@ -97,7 +98,7 @@ export function createFeatures(broker: Whole, fail: (reason: string) => void): F
   )
   const cancellations = new CancelService(broker, timers, jobs, modes)
   const completions = new CompletionService(broker, sends)
-  const all: (Feature<Whole> & SharesMetadata)[] = [
+  const all: (SendFeature<Whole> & SharesMetadata)[] = [
     ...broker.coreFeatures(sends, pulls, (term, listing) => {
       term.find(MetadataExchange)?.listed(listing)
       void term.find(Placements)?.reconciliation.run()

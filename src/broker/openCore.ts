@@ -21,11 +21,11 @@ import { assertUniqueBrokerName } from './cluster/registration/index.ts'
 import { type LiveConfig, reportKeys, reportOversized, type Settings } from './config/index.ts'
 import { PullPath } from './consume/pull/index.ts'
 import { NO_AUDIT, OPEN_GATE } from './core/access.ts'
-import type { Feature } from './core/feature.ts'
 import { unmetered } from './core/metering.ts'
 import { readKeyFile, Secrets } from './core/secrets/index.ts'
 import { type BrokerParts, CoreBroker } from './coreBroker.ts'
 import { SendPath } from './produce/send/index.ts'
+import type { SendFeature } from './produce/stages.ts'
 
 export interface CoreOptions {
   /** Timings of the Raft node that differ from the defaults, for tests. */
@@ -39,7 +39,7 @@ export interface CoreOptions {
   /** Required if the configuration has `objectStoreBucket`. */
   openTieredStore?: StoreOptions['openTieredStore']
   /** Further features, which follow the broker's own. */
-  features?: readonly Feature[]
+  features?: readonly SendFeature[]
   /** Replaces LevelDB and the connection to the Raft node, for simulations. */
   adapters?: Pick<StoreOptions, 'openState' | 'openNode'>
 }
@@ -71,7 +71,7 @@ class BareBroker extends CoreBroker {
   readonly audit = NO_AUDIT
   readonly quotas = unmetered(this)
 
-  constructor(parts: BrokerParts, more: readonly Feature[] = []) {
+  constructor(parts: BrokerParts, more: readonly SendFeature[] = []) {
     super(parts)
     const [sends, pulls] = [new SendPath(this), new PullPath(this)]
     const paths = { send: sends.takeFrame, job: () => false, pull: pulls.takeFrame }

@@ -1,7 +1,5 @@
 import type { RaftStatus } from '../../raft/index.ts'
 import type { Connection } from '../../remoting/index.ts'
-import type { SendWaiter } from '../produce/send/waiters.ts'
-import type { SendIds, SendStage } from '../produce/stages.ts'
 import type { AdmissionRule } from './admission.ts'
 import type { ConsumeFeature } from './consumeHooks.ts'
 import type { CoreContext } from './context.ts'
@@ -13,6 +11,7 @@ import type { PinnedMessages } from './pinned.ts'
 /**
  * The hooks that a feature provides to the broker; all are optional. `Context` is the context of
  * the feature's layer, which its handlers receive. features.ts lists all features.
+ * `SendFeature` adds the hooks for sends.
  */
 export interface Feature<Context = CoreContext> extends ConsumeFeature {
   /** Set by the features that a configuration or a log can require (requirements.ts). */
@@ -57,15 +56,6 @@ export interface Feature<Context = CoreContext> extends ConsumeFeature {
   roleChanged?(status: RaftStatus): void
   /** Clears the state of a client's closed connection. */
   closed?(connection: Connection): void
-  /** Its part in the sends to some topics, or of messages with some properties. */
-  readonly send?: SendStage
-  /** Recognizes the retries of sends. At most one feature has it. */
-  readonly sendIds?: SendIds
-  /**
-   * Sees the response to each stored send, and may change its code. Returns true if it calls
-   * `respond` later. At most one feature has it.
-   */
-  holdsResponse?(send: SendWaiter, respond: (send: SendWaiter) => void): boolean
   /** Its messages that pin old segments of the log. */
   readonly pinned?: PinnedMessages
   /** Adds its metrics to a scrape. */

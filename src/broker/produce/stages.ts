@@ -1,10 +1,25 @@
 import type { RemotingCommand, SendHeader, SendId } from '../../protocol/index.ts'
 import type { TopicSettings } from '../../store/index.ts'
+import type { CoreContext } from '../core/context.ts'
+import type { Feature } from '../core/feature.ts'
 import type { Caller, HandlerResult } from '../core/handler.ts'
 import type { LeaderTerm } from '../core/leaderTerm.ts'
-import type { ResponseRewrite } from './send/waiters.ts'
+import type { ResponseRewrite, SendWaiter } from './send/waiters.ts'
 import type { NewMessage } from './validation/newMessage.ts'
 import type { SendRejection } from './validation/rejection.ts'
+
+/** A feature that takes part in sends. */
+export interface SendFeature<Context = CoreContext> extends Feature<Context> {
+  /** Its part in the sends to some topics, or of messages with some properties. */
+  readonly send?: SendStage
+  /** Recognizes the retries of sends. At most one feature has it. */
+  readonly sendIds?: SendIds
+  /**
+   * Sees the response to each stored send, and may change its code. Returns true if it calls
+   * `respond` later. At most one feature has it.
+   */
+  holdsResponse?(send: SendWaiter, respond: (send: SendWaiter) => void): boolean
+}
 
 /**
  * A feature's part in a send. A message passes the stages that apply to its topic or that its

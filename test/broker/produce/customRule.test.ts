@@ -1,6 +1,6 @@
 // tier: fast
 import t from 'tap'
-import type { Feature } from '../../../src/broker/core/feature.ts'
+import type { SendFeature } from '../../../src/broker/produce/stages.ts'
 import { illegal } from '../../../src/broker/produce/validation/index.ts'
 import { RequestCode, ResponseCode } from '../../../src/protocol/index.ts'
 import { serving, startBroker, TestClient } from '../helpers.ts'
@@ -8,7 +8,7 @@ import { serving, startBroker, TestClient } from '../helpers.ts'
 const KEYS = Buffer.from('KEYS')
 
 /** In the broker itself, this would be one more line in the list of features.ts. */
-const ordersNeedKeys: Feature = {
+const ordersNeedKeys: SendFeature = {
   send: {
     appliesTo: topic => topic.topicName.startsWith('Orders'),
     check: message => (message.properties.text(KEYS) === null ? illegal('orders need a key') : null)
@@ -32,7 +32,7 @@ t.test('a feature adds a rule for the sends to some topics', async t => {
 
 t.test('a rule sees the size of a retry, not that of the previous send', async t => {
   const sizes: number[] = []
-  const recordsRetries: Feature = {
+  const recordsRetries: SendFeature = {
     send: {
       appliesTo: topic => topic.topicName === '%RETRY%G',
       check({ bodyBytes }) {

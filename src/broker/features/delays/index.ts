@@ -1,6 +1,5 @@
 import { SystemTopic } from '../../../protocol/index.ts'
-import type { Feature } from '../../core/feature.ts'
-import type { SendStage } from '../../produce/stages.ts'
+import type { SendFeature, SendStage } from '../../produce/stages.ts'
 import { ILLEGAL, illegal, Selector } from '../../produce/validation/index.ts'
 import type { ForwardingContext } from '../forwarding/context.ts'
 import { DelayLevels } from './delayLevels.ts'
@@ -9,7 +8,7 @@ import { delayedCount, pinnedDelays } from './pinned.ts'
 export { DelayLevels, delayedCount }
 
 /** Messages that wait in RocketMQ's delay levels. */
-export function delayedMessages(broker: ForwardingContext): Feature {
+export function delayedMessages(broker: ForwardingContext): SendFeature {
   return {
     send: delayedSends(broker),
     lead: term => term.hold(new DelayLevels(broker, term)),

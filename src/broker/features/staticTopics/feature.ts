@@ -1,6 +1,6 @@
 import { isStatic } from '../../../store/index.ts'
 import type { AdminContext } from '../../admin/context.ts'
-import type { Feature } from '../../core/feature.ts'
+import type { SendFeature } from '../../produce/stages.ts'
 import type { SendValidator } from '../../produce/validation/index.ts'
 import { isLogical } from './mapping.ts'
 import { handleLogically, type OffsetRequest } from './offsets.ts'
@@ -13,7 +13,7 @@ import { updateStaticTopic } from './update.ts'
 export function staticTopics(
   broker: AdminContext,
   validator: SendValidator
-): Feature<AdminContext> {
+): SendFeature<AdminContext> {
   const pulls = new StaticPulls(broker)
   return {
     name: 'staticTopics',

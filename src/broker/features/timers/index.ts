@@ -1,5 +1,5 @@
 import { ON_DISK } from '../../core/families.ts'
-import type { Feature } from '../../core/feature.ts'
+import type { SendFeature } from '../../produce/stages.ts'
 import type { ForwardingContext } from '../forwarding/context.ts'
 import { pinnedTimers } from './pinned.ts'
 import { mayHaveMoved, recallMessage, recordMovedTimers } from './recall.ts'
@@ -13,7 +13,7 @@ export { mayHaveMoved, recordMovedTimers, TimerService }
 export function timedMessages(
   broker: ForwardingContext,
   timers: TimerService
-): Feature<ForwardingContext> {
+): SendFeature<ForwardingContext> {
   return {
     handlers: () => ({ ...recallMessage(timers), ...switchTimerEngine }),
     send: timedSends(broker),

@@ -1,4 +1,4 @@
-import type { Feature } from '../../core/feature.ts'
+import type { SendFeature } from '../../produce/stages.ts'
 import type { ForwardingContext } from '../forwarding/context.ts'
 import { TransactionCloser } from './endings.ts'
 import { endTransaction } from './endTransaction.ts'
@@ -12,7 +12,7 @@ import { TransactionChecks } from './transactionChecks.ts'
 export function transactions(
   broker: ForwardingContext,
   hide: (stored: Buffer) => Promise<void>
-): Feature<ForwardingContext> {
+): SendFeature<ForwardingContext> {
   const endings = new TransactionCloser(broker)
   // Without a producer to check them, a group's transactions would be abandoned.
   broker.producers.isAwaited = group => broker.store.tables.transactionUsage.of(group) > 0

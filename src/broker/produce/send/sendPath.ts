@@ -16,10 +16,10 @@ import {
 } from '../../../protocol/index.ts'
 import type { Connection, RequestHead } from '../../../remoting/index.ts'
 import type { AppendFailure } from '../../../store/index.ts'
-import type { Feature } from '../../core/feature.ts'
 import { fullDiskText } from '../../core/fullDisk.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
+import type { SendFeature } from '../stages.ts'
 import { NO_SEND_IDS, NO_STAGES, type SendIds } from '../stages.ts'
 import { AT_ONCE, SENT, SendValidator } from '../validation/index.ts'
 import { type Append, type BatchSender, putBatch, type SendTarget } from './batch.ts'
@@ -62,7 +62,7 @@ export class SendPath implements BatchSender {
   readonly #largeSends: LargeSends
   readonly #broker: Needs
   /** The feature that has `holdsResponse`. */
-  #holder: Pick<Feature, 'holdsResponse'> | undefined
+  #holder: Pick<SendFeature, 'holdsResponse'> | undefined
   readonly #header = new SendHeader()
   /** null without access control. */
   readonly #signed: SignedValues | null
@@ -79,7 +79,7 @@ export class SendPath implements BatchSender {
   }
 
   /** Adds the hooks that the features have for sends. Call it once, before the start. */
-  install(features: readonly Pick<Feature, 'send' | 'sendIds' | 'holdsResponse'>[]): void {
+  install(features: readonly SendFeature<never>[]): void {
     for (const { send } of features) if (send !== undefined) this.validator.stages.add(send)
     this.ids = features.find(({ sendIds }) => sendIds !== undefined)?.sendIds ?? NO_SEND_IDS
     this.#holder = features.find(({ holdsResponse }) => holdsResponse !== undefined)
