@@ -33,7 +33,10 @@ t.test('a dump of an older version is rejected with the way forward', async t =>
   await t.resolves(loadState(disk, new MemoryState(), INSTALL, 'boot'))
   bytes.writeUInt32BE(4, 4)
   await disk.writeFileAtomic('dump', bytes)
-  await t.rejects(loadState(disk, new MemoryState(), INSTALL, 'boot'), /older .* with 0\.5\.0/)
+  await t.rejects(
+    loadState(disk, new MemoryState(), INSTALL, 'boot'),
+    /older .*restore it with 0\.5/
+  )
   await t.rejects(dumped({ queuesIndex: 3 }), /being rebuilt/)
 })
 

@@ -44,10 +44,10 @@ export function encodeMeta(meta: MetaRecord): KeyValueChange {
   return { key: Buffer.from(RecordKind.meta), value: Buffer.from(JSON.stringify(meta)) }
 }
 
-/** Explains why a layout cannot be read, and which version can. */
-export function versionMismatch(name: string, found: number, supported: number): string {
-  const layouts = `(layout ${found}, this one supports ${supported})`
-  return found < supported
-    ? `the ${name} was written by an older version ${layouts}: start it once with 0.5.0, and stop that normally`
+/** Explains why a layout cannot be read. `way` is the remedy for an older one. */
+export function versionMismatch(name: string, found: number, own: number, way: string): string {
+  const layouts = `(layout ${found}, this one supports ${own})`
+  return found < own
+    ? `the ${name} was written by an older version ${layouts}: ${way}`
     : `the ${name} was written by a newer version ${layouts}: start the newer version`
 }

@@ -100,8 +100,9 @@ export async function restore(
       isNew: true
     }
   }
+  const way = 'start it once with 0.5.0, and stop that normally'
   if (meta.version !== META_VERSION)
-    throw new StateOpenError(versionMismatch('state database', meta.version, META_VERSION))
+    throw new StateOpenError(versionMismatch('state database', meta.version, META_VERSION, way))
   Object.assign(tables.topicsVersion, meta.topicsVersion)
   Object.assign(tables.groupsVersion, meta.groupsVersion)
   Object.assign(tables.brokerConfigVersion, meta.brokerConfigVersion)

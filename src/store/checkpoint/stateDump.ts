@@ -199,7 +199,9 @@ async function* recordsOf(file: DiskFile): AsyncGenerator<{ key: Buffer; value: 
   const head = await input.take(HEADER_BYTES)
   if (head.readUInt32BE(0) !== MAGIC) throw new Error(`${file.path} is not a snapshot state file`)
   const version = head.readUInt32BE(4)
-  if (version !== VERSION) throw new Error(versionMismatch('snapshot', version, VERSION))
+  // Only a backup or a restore point can be older, because no such member is admitted.
+  if (version !== VERSION)
+    throw new Error(versionMismatch('snapshot', version, VERSION, 'restore it with 0.5.0'))
   for (let records = 0; ; records++) {
     const first = (await input.take(4)).readUInt32BE(0)
     if (first === END) {
