@@ -49,7 +49,7 @@ const DELAY_LEVEL_SECONDS = [
 ]
 
 /** What the ranks of `OpenedStore.rank` stand for. */
-export const RANK_REASONS: RankReasons = {
+const RANK_REASONS: RankReasons = {
   unfit: 'no name server lists this node, so clients cannot find it',
   limited: 'this node is still indexing tiered storage',
   refusal: id => `clients would not find ${id}, which no name server lists: see its namesrvAddr`

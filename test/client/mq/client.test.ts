@@ -366,7 +366,10 @@ t.test('with one broker', async t => {
 
   t.test('a group has one check in a program', async t => {
     const check = (): boolean => true
-    t.throws(() => mq.transactional('Once', check, { group: 'once' } as never), /use producerGroup/)
+    t.throws(
+      () => mq.transactional('Once', check, { group: 'once' } as never),
+      /\{ producerGroup: /
+    )
     mq.transactional('Once', check, { producerGroup: 'once' })
     for (const topic of ['Once', 'Twice'])
       t.throws(() => mq.transactional(topic, () => false, { producerGroup: 'once' }), {

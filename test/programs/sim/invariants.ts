@@ -510,7 +510,8 @@ function plain(value: unknown, top = false): unknown {
   if (typeof value !== 'object' || value === null) return value
   const pairs = Object.entries(value)
     // Not state, but what the next checkpoint writes, and when.
-    .filter(([key]) => !(top ? key.startsWith('dirty') : key === 'flushes'))
+    // Nor which features a member has used since its start.
+    .filter(([key]) => !(top ? /^(dirty|used$|changeLists$)/.test(key) : key === 'flushes'))
     .map(([key, inner]) => [key, plain(inner)] as const)
   return pairs.sort(([a], [b]) => (a < b ? -1 : 1))
 }

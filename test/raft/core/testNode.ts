@@ -21,8 +21,15 @@ import {
   type Truncation
 } from '../../../src/raft/core/index.ts'
 import { RaftState } from '../../../src/raft/core/state.ts'
-import { RANK_REASONS } from '../../../src/store/openStore.ts'
 import type { Invariants, TestEntry } from './invariants.ts'
+
+/** As those of the store. */
+const RANK_REASONS = {
+  unfit: 'no name server lists this node, so clients cannot find it',
+  limited: 'this node is still indexing tiered storage',
+  refusal: (id: string) =>
+    `clients would not find ${id}, which no name server lists: see its namesrvAddr`
+}
 
 export type AppendOwn = Extract<Effect, { kind: 'appendOwn' }>
 type SaveHardState = Extract<Effect, { kind: 'saveHardState' }>
