@@ -10,6 +10,8 @@ import { CALM_MS, Waits } from './waits.ts'
 
 const GROUP = 'sim_core'
 const RETRY_MS = 50
+/** Acknowledged sends before the faults, and after them. Some plans allow few in between. */
+const SENDS_MIN = 10
 /** The faults after which every acknowledged message must still be there. */
 const LOSSLESS: readonly FaultKind[] = [
   ...(['kill', 'killAll', 'killLeader', 'powerLoss', 'powerLossAll', 'restart'] as const),
@@ -47,13 +49,13 @@ export class CoreOnlyRun implements Scenario {
     group.startAll()
     const senders = Array.from({ length: plan.senders }, (_, at) => at)
     const sending = this.#send(senders)
-    await wait.until('a send is acknowledged', () => this.#acknowledged.size > 0)
+    await wait.until('sends are acknowledged', () => this.#acknowledged.size > SENDS_MIN)
     const consumer = await this.#consume()
     this.#faults.start()
     await scheduler.delay(plan.faultyMs)
     this.#faults.heal()
     const before = this.#acknowledged.size
-    await wait.until('sends succeed again', () => this.#acknowledged.size > before)
+    await wait.until('sends succeed again', () => this.#acknowledged.size > before + SENDS_MIN)
     this.#isSending = false
     await wait.within(CALM_MS, 'every send ends', sending)
     const missing = (): string[] =>

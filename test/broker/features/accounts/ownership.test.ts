@@ -71,12 +71,12 @@ t.test(
 
 t.test('a message without an account needs Update, to recall it as to cancel it', async t => {
   const dueMs = Math.round(platform.clock.wallMs()) + 3_600_000
-  Object.defineProperty(broker.gate, 'isOn', { value: false, configurable: true })
+  broker.gate.isOn = false
   await new UserClient(t, broker.address, null).put(topic, 'n', {
     TIMER_DELIVER_MS: String(dueMs),
     UNIQ_KEY: 'N'
   })
-  Reflect.deleteProperty(broker.gate, 'isOn')
+  broker.gate.isOn = true
   const { brokerName } = broker.config.settings
   const fields = { topic, recallHandle: recallHandle({ topic, brokerName, dueMs, uniqueKey: 'N' }) }
   const { body } = await first.invoke(RequestCode.CANCEL_MESSAGES, { topic, messageId: 'N' })

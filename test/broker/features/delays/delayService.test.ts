@@ -76,9 +76,7 @@ class Fixture {
       storeHost: HOST,
       logger: silentLogger,
       stats: { put: () => {} },
-      topics: {
-        presentQueue: (_topic: string, queueId: number) => queueId
-      },
+      topics: { find: () => undefined },
       sendPauses: { isQueueClosed: () => false }
     }
     const term = nextTerm(broker)

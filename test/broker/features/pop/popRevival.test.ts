@@ -146,13 +146,12 @@ class Fixture {
       },
       groups: { find: () => ({ groupName: 'G', retryMaxTimes: 2 }) },
       topics: {
-        find: () => ({ topicName: 'T' }),
+        find: () => ({ topicName: 'T', readQueueNums: 1, writeQueueNums: 1 }),
         ensure: async (settings: object) => {
           if (this.noTopics) throw new Error('maxTopics is 1')
           return settings
         },
-        ensureDeadLetter: async () => ({ topicName: '%DLQ%G' }),
-        presentQueue: () => 0
+        ensureDeadLetter: async () => ({ topicName: '%DLQ%G' })
       },
       sendPauses: { isQueueClosed: () => false }
     }

@@ -115,9 +115,7 @@ class Fixture {
       platform: { clock: this.clock, memory: new MemoryBudget('broker', 2 ** 30) },
       storeHost: HOST,
       config: { settings: { delayLevelsMs: [] } },
-      topics: {
-        presentQueue: (_topic: string, queueId: number) => queueId
-      },
+      topics: { find: () => undefined },
       sendPauses: { isQueueClosed: () => false },
       logger: silentLogger,
       stats: { put: () => {} }
