@@ -67,6 +67,38 @@ t.test('a snapshot for which commits wait needs no sync of the queues', t =>
   })
 )
 
+// Found by seed 2110961154. Going on without the third member would lose the entry's messages.
+t.test('commits wait for the member with the only intact copy of an entry, and then resume', t =>
+  onGroup(t, async (group, f) => {
+    const [damaged, behind] = [group.leader()!, f.follower]
+    const intact = group.brokers.find(machine => machine !== damaged && machine !== behind)!
+    await f.send('T', 1)
+    group.kill(behind)
+    const { store } = f
+    const { physicalOffset } = await send(store, message('T', 0, 'only copy'))
+    // These push the entry out of the leader's cache.
+    await f.send('T', A_SEGMENT)
+    await group.scheduler.delay(1_000)
+    const { disk } = damaged
+    const path = disk.paths().find(each => disk.contents(each).includes('only copy'))!
+    group.checker.damaged(damaged)
+    group.kill(intact)
+    disk.corrupt(path, disk.contents(path).indexOf('only copy'), 1)
+    const { commitIndex } = store.raft.status()
+    group.start(behind)
+    await group.scheduler.delay(30_000)
+    t.equal(store.raft.status().commitIndex, commitIndex, 'two members commit nothing')
+    group.start(intact)
+    await f.until('the group commits again', () => group.leader() !== null)
+    await f.send('T', 1)
+    await new Stores(group).untilEqual()
+    for (const machine of group.brokers) {
+      const stored = await f.storeOf(machine).lookups.messageAt(physicalOffset)
+      t.ok(stored?.includes('only copy'), `${machine.name} has the message`)
+    }
+  })
+)
+
 // Found by seed 2025070145. A member that offers a snapshot trims after the others.
 t.test('a message that was read is owed to consumers until the last member has trimmed it', t =>
   onGroup(t, async (group, f) => {
