@@ -79,7 +79,7 @@ function take(session: Session): Calls {
 }
 
 /** Returns the files with a function that ran at least so often. */
-export function filesOf(calls: Calls, callsMin = REQUESTS / 4): string[] {
+export function filesOf(calls: Calls, callsMin = REQUESTS / 2): string[] {
   const names = [...calls].flatMap(([name, count]) => (count >= callsMin ? name : []))
   return [...new Set(names.map(name => name.split(' ')[0]!))].sort((a, b) => a.localeCompare(b))
 }

@@ -8,8 +8,8 @@ import { platform } from '../../helpers/platform.ts'
 import { type Order, REQUESTS } from './measure.ts'
 import { startMember } from './member.ts'
 
-/** Longer than the other loads, so that it has their periodic work, ms. */
-const IDLE_MS = 5_500
+/** Longer than the period of the conditions, which calls many functions, ms. */
+const IDLE_MS = 11_000
 const TIMEOUT_MS = 60_000
 const TOPIC = 'Plain'
 
