@@ -1,5 +1,5 @@
 import { ClientError, isRejection } from '../client/index.ts'
-import { fileProblem, reasonOf } from '../platform/index.ts'
+import { fileProblem, type Platform, reasonOf } from '../platform/index.ts'
 import { ResponseCode } from '../protocol/index.ts'
 import * as access from './access/accessCommands.ts'
 import { auditTrail } from './access/auditCommand.ts'
@@ -9,7 +9,14 @@ import * as quotas from './access/quotaCommands.ts'
 import { secretsStatus } from './access/secretsCommand.ts'
 import { type Command, CommandContext } from './cli/command.ts'
 import { completion } from './cli/completion.ts'
-import { accountFor, contextCommand, currentCluster } from './cli/contexts.ts'
+import {
+  accountOf,
+  clusterWith,
+  contextCommand,
+  currentCluster,
+  type NamedCluster,
+  platformFor
+} from './cli/contexts.ts'
 import { readToolCredentials } from './cli/credentials.ts'
 import { CommandError, UsageError } from './cli/errors.ts'
 import type { CommandIo, ToolCredentials } from './cli/io.ts'
@@ -272,18 +279,23 @@ export async function runCommand(
     if (words === null) return show(helpText(command), io)
     const { format, ...common } = readOptions({ ...NAME_SERVERS, ...LEDGERMQ_OPTIONS }, words)
     if (format !== null && format !== 'json') throw new UsageError('--format can be json only')
-    // A restored backup has no context, but it has the same accounts as the destination cluster.
+    // A restored backup has no context, but it has the same accounts and TLS as the destination cluster.
     const destination = command === copyMessages ? String(words.get('destination')) : ''
-    const { specified, credentials } = await accessOf(common, destination, io)
+    // `context` contacts no server, and saves the TLS of the environment.
+    const caller = command === contextCommand ? { ...io, credentials: {} } : io
+    const { specified, credentials, platform } = await accessOf(common, destination, caller)
     // A command that specifies its broker needs no name server: none may be left after a disaster.
     const hasBroker = specsOf(command.options).some(o => o.short === 'b' && words.has(o.long))
     const nameServers = specified.trim() === '' && hasBroker ? LOCAL_NAME_SERVER : specified
-    context = new CommandContext(io, {
-      nameServers,
-      credentials,
-      isJson: format !== null,
-      commands
-    })
+    context = new CommandContext(
+      { ...io, platform },
+      {
+        nameServers,
+        credentials,
+        isJson: format !== null,
+        commands
+      }
+    )
     const options = readOptions(command.options, words)
     if (format === null) await printText(context, command, options, onResult)
     else await printJson(context, command, options)
@@ -299,27 +311,31 @@ export async function runCommand(
 }
 
 /**
- * Returns the caller's account, else the named cluster with its account, else the account of the
- * context with the same name servers, else that of the environment or conf/tools.yml. With `-n`,
- * only `--context` names a cluster.
+ * Returns how a command reaches its cluster: as the caller says, else as the named context does,
+ * else as the environment does, else as the context with the same name servers does, else with the
+ * account of conf/tools.yml. With `-n`, only `--context` names a context.
  */
 async function accessOf(
   { namesrvAddr, context }: { namesrvAddr: string | null; context: string | null },
   destination: string,
   io: CommandIo
-): Promise<{ specified: string; credentials: ToolCredentials }> {
+): Promise<{ specified: string; credentials: ToolCredentials; platform: Platform }> {
   const isNamed = io.credentials === undefined && (namesrvAddr === null || context !== null)
-  const cluster = isNamed ? await currentCluster(io, context) : null
-  const { nameServers, accessKey, secretKey } = cluster ?? {}
-  const specified = namesrvAddr ?? nameServers ?? io.env['NAMESRV_ADDR'] ?? ''
-  if (io.credentials !== undefined) return { specified, credentials: io.credentials }
-  if (accessKey !== undefined && secretKey !== undefined)
-    return { specified, credentials: { accessKey, secretKey } }
-  const isImplied = cluster === null && io.env['LEDGERMQ_ACCESS_KEY'] === undefined
-  const implied = isImplied
-    ? ((await accountFor(io, specified)) ?? (await accountFor(io, destination)))
-    : null
-  return { specified, credentials: implied ?? (await readToolCredentials(io)) }
+  const named = isNamed ? await currentCluster(io, context) : null
+  const specified = namesrvAddr ?? named?.nameServers ?? io.env['NAMESRV_ADDR'] ?? ''
+  if (io.credentials !== undefined)
+    return { specified, credentials: io.credentials, platform: io.platform }
+  const cluster =
+    named ?? (await clusterWith(io, specified)) ?? (await clusterWith(io, destination))
+  const unless = (isInEnvironment: boolean): NamedCluster | null =>
+    isInEnvironment ? named : cluster
+  return {
+    specified,
+    credentials:
+      accountOf(unless(io.env['LEDGERMQ_ACCESS_KEY'] !== undefined)) ??
+      (await readToolCredentials(io)),
+    platform: await platformFor(io.platform, unless(io.platform.tls?.connects === true))
+  }
 }
 
 function show(help: string, io: CommandIo): number {

@@ -50,6 +50,7 @@ export {
   type ListenOptions,
   type Network,
   type Socket,
+  withClientTls,
   withTls
 } from './network.ts'
 export * from './platform.ts'

@@ -121,6 +121,20 @@ export function withTls(network: Network, tls: TlsSettings): Network {
   }
 }
 
+/**
+ * Returns the network whose connections to name servers and brokers have the settings that `tls`
+ * returns. It caches certificates by that object.
+ */
+export function withClientTls(network: Network, tls: () => TlsSettings): Network {
+  return {
+    listen: (options, onConnection) => network.listen(options, onConnection),
+    connect: options =>
+      network.connect(options.tls === true ? { ...options, tls: tls() } : options),
+    hostAddresses: () => network.hostAddresses(),
+    addressOf: host => network.addressOf(host)
+  }
+}
+
 const IPV4_MAPPED_PREFIX = '::ffff:'
 
 /** Converts an IPv4-mapped IPv6 address to IPv4, and returns other addresses unchanged. */

@@ -9,9 +9,9 @@ import { RecordingLogger } from '../helpers/recordingLogger.ts'
 
 t.test('a slow read of the files does not replace a later one', async t => {
   const trustCertPath = join(t.testdir({ 'ca.pem': 'new' }), 'ca.pem')
-  const settings = { ...TLS_DEFAULTS.client, trustCertPath, verifiesPeer: true }
+  const client = { ...TLS_DEFAULTS.client, trustCertPath, verifiesPeer: true }
   const logger = new RecordingLogger()
-  const identity = new FileIdentity(settings, 'client', logger)
+  const identity = new FileIdentity({ ...TLS_DEFAULTS, client }, 'client', logger)
   const ends: ((result: Buffer | Promise<Buffer>) => void)[] = []
   const slow = t.capture(files, 'readFile', () => new Promise(resolve => ends.push(resolve)))
   syncBuiltinESMExports()

@@ -198,24 +198,18 @@ export class CommandContext {
     this.io.stderr(`${text}\n`)
   }
 
-  /**
-   * Returns a started producer, which the caller closes. `nameServers` and `credentials` default
-   * to those of `admin`.
-   */
+  /** Returns a started producer, which the caller closes. `options` replace those of `admin`. */
   async producer(
     group: string,
-    {
-      trace = false,
-      nameServers,
-      credentials
-    }: { trace?: boolean; nameServers?: string; credentials?: ToolCredentials | null } = {}
+    options: Partial<ConstructorParameters<typeof Producer>[0]> = {}
   ): Promise<Producer> {
     const producer = new Producer({
       producerGroup: group,
-      trace,
-      nameServers: nameServers ?? [...this.nameServers],
+      trace: false,
+      nameServers: options.nameServers ?? [...this.nameServers],
       platform: this.platform,
-      ...(credentials ?? this.invocation.credentials)
+      ...this.invocation.credentials,
+      ...options
     })
     try {
       await producer.start()

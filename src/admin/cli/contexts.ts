@@ -1,24 +1,48 @@
-/** Named clusters of a user (`mqadmin context`), so that commands need no addresses and keys. */
-import { dirname } from 'node:path'
+/** Named clusters of a user (`mqadmin context`), so that commands need no addresses, keys or TLS options. */
+import { dirname, resolve } from 'node:path'
+import {
+  checkTls,
+  type Platform,
+  TLS_DEFAULTS,
+  type TlsFiles,
+  type TlsSettings,
+  withClientTls
+} from '../../platform/index.ts'
 import { table } from '../text/format.ts'
 import { command } from './command.ts'
 import { CommandError } from './errors.ts'
 import { readSecret } from './input.ts'
 import type { CommandIo, ToolCredentials } from './io.ts'
-import { argument, flag, NAME_SERVERS, value } from './options.ts'
+import { argument, boolean, flag, NAME_SERVERS, value } from './options.ts'
 
 /** The file contains secret keys. */
 const MODE = 0o600
 const NAME = /^[\w.-]{1,64}$/
+/** The TLS files, by their names among the options of `node:tls`. */
+const TLS_FILES = [
+  ['ca', 'trustCertPath'],
+  ['cert', 'certPath'],
+  ['key', 'keyPath']
+] as const
 
-interface Cluster extends ToolCredentials {
+/** A context: all that a command needs to reach a cluster. */
+export interface NamedCluster {
   /** Same format as `-n`. */
   readonly nameServers: string
+  readonly accessKey?: string | undefined
+  readonly secretKey?: string | undefined
+  /** False for plaintext. Default: as in Java's options. `verifiesPeer` defaults to whether it has an authority. */
+  readonly tls?: Partial<TlsFiles> | false | undefined
+  /**
+   * Contents of the TLS files when the context was saved. The files come first, because they are
+   * renewed in place; a copy serves where its file is missing, such as on another machine.
+   */
+  readonly copies?: TlsSettings['clientPem']
 }
 
 interface Contexts {
   selected: string
-  readonly clusters: Record<string, Cluster>
+  readonly clusters: Record<string, NamedCluster>
 }
 
 function pathOf({ env }: CommandIo): string {
@@ -26,92 +50,201 @@ function pathOf({ env }: CommandIo): string {
   return `${base}/ledgermq/contexts.json`
 }
 
-async function readContexts(io: CommandIo): Promise<Contexts> {
-  const path = pathOf(io)
+async function readContexts(io: CommandIo, path = pathOf(io)): Promise<Contexts> {
   const { disk } = io.platform
   if (!(await disk.exists(path))) return { selected: '', clusters: {} }
   try {
-    return JSON.parse((await disk.readFile(path)).toString('utf8')) as Contexts
+    const { selected, clusters } = JSON.parse(String(await disk.readFile(path))) as Contexts
+    return { selected, clusters: Object.fromEntries(Object.entries(clusters)) }
   } catch (error) {
     throw new CommandError(`${path} cannot be read: repair or remove it`, { cause: error })
   }
 }
 
-/**
- * Returns the cluster of `--context` or LEDGERMQ_CONTEXT, else the selected one if NAMESRV_ADDR is
- * not set; null if there is none.
- */
-export async function currentCluster(io: CommandIo, named: string | null): Promise<Cluster | null> {
-  const name = named ?? io.env['LEDGERMQ_CONTEXT'] ?? ''
-  if (name === '' && (io.env['NAMESRV_ADDR'] ?? '').trim() !== '') return null
-  const { selected, clusters } = await readContexts(io)
-  if (name !== '' && clusters[name] === undefined)
-    throw new CommandError(`there is no context ${name}: mqadmin context lists them`)
-  return clusters[name || selected] ?? null
+async function writeContexts(io: CommandIo, contexts: Contexts, path = pathOf(io)): Promise<void> {
+  const text = `${JSON.stringify(contexts, null, 2)}\n`
+  await io.platform.disk.makeDirectory(dirname(path))
+  await io.platform.disk.writeFileAtomic(path, Buffer.from(text), MODE)
 }
 
 /**
- * Returns the account of the context that has one of these name servers, preferring the selected
- * context; null if there is none.
+ * Saves and selects a context, with absolute paths and copies of its TLS files. `path` defaults to
+ * the user's file; another one can be handed to a colleague, for `--context PATH`.
+ * @throws Error if the name is invalid, or a TLS file cannot be read or used; nothing is saved then.
  */
-export async function accountFor(
+export async function saveContext(
+  io: CommandIo,
+  name: string,
+  cluster: NamedCluster,
+  path = pathOf(io)
+): Promise<void> {
+  if (!NAME.test(name)) throw new CommandError(`${name}: use letters, digits, _, - and .`)
+  const { clusters } = await readContexts(io, path)
+  clusters[name] = await withCopies(io.platform, cluster)
+  await writeContexts(io, { selected: name, clusters }, path)
+}
+
+async function withCopies(platform: Platform, cluster: NamedCluster): Promise<NamedCluster> {
+  if (!cluster.tls) return { ...cluster, copies: undefined }
+  const settings = (await tlsOf(platform, cluster))!
+  const { ca, cert, key } = await checkTls(settings, 'client')
+  // Node.js ignores what is no certificate, and then trusts nobody.
+  if (ca !== undefined && !String(ca).includes('CERTIFICATE-----'))
+    throw new CommandError(`${settings.client.trustCertPath} has no certificate in the PEM format`)
+  if ((cert === undefined) !== (key === undefined))
+    throw new CommandError('specify both --certFile and --keyFile, or neither')
+  const tls = { ...cluster.tls }
+  for (const [, file] of TLS_FILES) tls[file] &&= resolve(tls[file])
+  return { ...cluster, tls, copies: { ca, cert, key } as NamedCluster['copies'] }
+}
+
+/** Returns the TLS settings of a context; undefined if it has none. */
+async function tlsOf(
+  { disk, tls: own = TLS_DEFAULTS }: Platform,
+  { tls, copies }: NamedCluster
+): Promise<TlsSettings | undefined> {
+  if (tls === undefined) return undefined
+  if (tls === false) return { ...own, connects: false }
+  const client = { ...TLS_DEFAULTS.client, verifiesPeer: Boolean(tls.trustCertPath), ...tls }
+  for (const [copy, file] of TLS_FILES) {
+    if (client[file] === null || copies?.[copy] === undefined) continue
+    if ((await disk.readFile(client[file]).catch(() => null)) === null) client[file] = null
+  }
+  return { ...own, connects: true, testMode: false, client, clientPem: copies }
+}
+
+/** Returns the platform whose connections to name servers and brokers have the context's TLS. */
+export async function platformFor(
+  platform: Platform,
+  cluster: NamedCluster | null
+): Promise<Platform> {
+  const tls = cluster === null ? undefined : await tlsOf(platform, cluster)
+  if (tls === undefined) return platform
+  return { ...platform, tls, network: withClientTls(platform.network, () => tls) }
+}
+
+/**
+ * Returns the cluster of `--context` or LEDGERMQ_CONTEXT, else the selected one if NAMESRV_ADDR is
+ * not set; null if there is none. A name with a slash is a file of contexts, and means its
+ * selected one.
+ */
+export async function currentCluster(
+  io: CommandIo,
+  named: string | null
+): Promise<NamedCluster | null> {
+  const name = named ?? io.env['LEDGERMQ_CONTEXT'] ?? ''
+  if (name === '' && (io.env['NAMESRV_ADDR'] ?? '').trim() !== '') return null
+  const isFile = name.includes('/')
+  const { selected, clusters } = await readContexts(io, isFile ? name : undefined)
+  const cluster = clusters[name === '' || isFile ? selected : name] ?? null
+  if (name !== '' && cluster === null)
+    throw new CommandError(`there is no context ${name}: mqadmin context lists them`)
+  return cluster
+}
+
+/**
+ * Returns the context that has one of these name servers, preferring the selected one and those
+ * with an account; null if there is none.
+ */
+export async function clusterWith(
   io: CommandIo,
   nameServers: string
-): Promise<ToolCredentials | null> {
+): Promise<NamedCluster | null> {
   const split = (list: string): string[] => list.split(/[;,]/).map(address => address.trim())
   const addresses = split(nameServers).filter(address => address !== '')
   const { selected, clusters } = await readContexts(io)
-  for (const cluster of [clusters[selected], ...Object.values(clusters)]) {
-    const { nameServers: own = '', accessKey, secretKey } = cluster ?? {}
-    if (accessKey === undefined || secretKey === undefined) continue
-    if (split(own).some(address => addresses.includes(address))) return { accessKey, secretKey }
-  }
-  return null
+  const matches = [clusters[selected], ...Object.values(clusters)].filter(cluster =>
+    split(cluster?.nameServers ?? '').some(address => addresses.includes(address))
+  )
+  return matches.find(cluster => cluster!.accessKey !== undefined) ?? matches[0] ?? null
+}
+
+/** Returns the account of a context; null if it has none. */
+export function accountOf(cluster: NamedCluster | null): ToolCredentials | null {
+  const { accessKey, secretKey } = cluster ?? {}
+  return accessKey === undefined || secretKey === undefined ? null : { accessKey, secretKey }
+}
+
+/** Returns the TLS of Java's options; undefined if they do not enable it. */
+function tlsOfJava({ tls = TLS_DEFAULTS }: Platform): NamedCluster['tls'] {
+  if (!tls.connects) return undefined
+  return tls.testMode ? {} : tls.client
+}
+
+function trustText({
+  trustCertPath,
+  verifiesPeer = Boolean(trustCertPath)
+}: Partial<TlsFiles>): string {
+  if (!verifiesPeer) return 'any certificate: add --caFile to verify the servers'
+  return trustCertPath ?? 'the authorities that Node.js knows'
 }
 
 const CONTEXTS = table('%-1s %-24s  %s%n', '#|#Name|#Name Servers')
 
 export const contextCommand = command({
   name: 'context',
-  description: 'List named clusters, select one for the next commands, or create one with -n',
+  description:
+    'List named clusters, select one for the next commands, or create one with -n; other options change it',
   example: 'local -n 127.0.0.1:9876',
   options: {
     name: argument(),
-    accessKey: value('a', 'with -n: account for this cluster'),
-    secretKey: value('s', 'with -n: its secret key; - reads standard input'),
+    accessKey: value('a', 'account for this cluster'),
+    secretKey: value('s', 'its secret key; - reads standard input'),
+    caFile: value(
+      '',
+      "use TLS, and trust the authorities in this PEM file; default: JAVA_OPT_EXT's"
+    ),
+    certFile: value('', 'client certificate, for servers that require one'),
+    keyFile: value('', 'its private key'),
+    tls: value('', 'true: use TLS, also without an authority to verify; false: plaintext', boolean),
+    from: value('', 'begin with a copy of this context; a name with a slash is a file of contexts'),
     delete: flag('d', 'remove it'),
     ...NAME_SERVERS
   },
   async *run(context, options) {
     const { io } = context
-    const { name, namesrvAddr: nameServers, accessKey } = options
+    const { name, namesrvAddr, accessKey, caFile, certFile, keyFile } = options
     const contexts = await readContexts(io)
     const { clusters } = contexts
     if (name === null) {
+      if (Object.values(options).some(given => given !== null && given !== false))
+        throw new CommandError('name the context, as in: mqadmin context prod -n host:port')
       for (const [name, { nameServers }] of Object.entries(clusters))
         yield { name, nameServers, selected: name === contexts.selected }
       return
     }
-    if (!NAME.test(name)) throw new CommandError(`${name}: use letters, digits, _, - and .`)
-    if (nameServers !== null) {
-      const secretKey = await readSecret(io, options.secretKey)
-      if ((accessKey === null) !== (secretKey === null))
-        throw new CommandError('specify both -a and -s, or neither')
-      clusters[name] = {
-        nameServers,
-        ...(accessKey === null || secretKey === null ? {} : { accessKey, secretKey })
-      }
-    }
-    const cluster = clusters[name]
-    if (cluster === undefined)
+    const known =
+      (options.from === null ? null : await currentCluster(io, options.from)) ?? clusters[name]
+    const nameServers = namesrvAddr ?? known?.nameServers
+    if (nameServers === undefined)
       throw new CommandError(`there is no context ${name}: create it with -n host:port`)
-    if (options.delete) delete clusters[name]
-    contexts.selected = options.delete ? '' : name
-    const path = pathOf(io)
-    await io.platform.disk.makeDirectory(dirname(path))
-    await io.platform.disk.writeFileAtomic(path, Buffer.from(JSON.stringify(contexts)), MODE)
-    yield { name, nameServers: cluster.nameServers, selected: !options.delete }
-    if (!options.delete && (io.env['NAMESRV_ADDR'] ?? '') !== '')
+    if (options.delete) {
+      delete clusters[name]
+      if (contexts.selected === name) contexts.selected = ''
+      await writeContexts(io, contexts)
+      return yield { name, nameServers, selected: false }
+    }
+    const secretKey = await readSecret(io, options.secretKey)
+    if ((accessKey === null) !== (secretKey === null))
+      throw new CommandError('specify both -a and -s, or neither')
+    const java = namesrvAddr === null ? undefined : tlsOfJava(io.platform)
+    const files = {
+      ...(caFile === null ? {} : { trustCertPath: caFile, verifiesPeer: true }),
+      ...(certFile === null ? {} : { certPath: certFile }),
+      ...(keyFile === null ? {} : { keyPath: keyFile, keyPassword: null })
+    }
+    const hasFiles = Object.keys(files).length > 0
+    if (options.tls === false && hasFiles) throw new CommandError('--tls false takes no TLS files')
+    let tls = options.tls === false ? false : (java ?? known?.tls)
+    if (options.tls === true || hasFiles) tls = { ...tls, ...files }
+    // A file that is named anew must exist: the copy of its predecessor cannot stand in for it.
+    const copies = { ...(java === undefined ? known?.copies : {}) }
+    for (const [copy, file] of TLS_FILES) if (file in files) delete copies[copy]
+    const account = accessKey === null ? {} : { accessKey, secretKey: secretKey! }
+    await saveContext(io, name, { ...known, nameServers, ...account, tls, copies })
+    yield { name, nameServers, selected: true }
+    if (tls) context.note('They use TLS, and trust %s.%n', trustText(tls))
+    if ((io.env['NAMESRV_ADDR'] ?? '') !== '')
       context.warn(
         'NAMESRV_ADDR is set and takes precedence: unset it, or add --context to each command'
       )

@@ -11,7 +11,7 @@ const GLOBAL_OPTIONS = { help: flag('h', 'Print help'), ...NAME_SERVERS }
 /** Global options that only the overview shows, because RocketMQ does not have them. */
 export const LEDGERMQ_OPTIONS = {
   format: value('', 'json: print machine-readable output'),
-  context: value('', 'use this named cluster: see mqadmin context')
+  context: value('', 'use this named cluster, or file of contexts: see mqadmin context')
 }
 
 /** Returns the name of the positional argument. */

@@ -1,6 +1,6 @@
 import { type MessageQueue, type ReceivedMessage, subscribeQueues } from '../../client/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
-import { accountFor } from '../cli/contexts.ts'
+import { accountOf, clusterWith, platformFor } from '../cli/contexts.ts'
 import { required, type Values } from '../cli/options.ts'
 import { offsetRange, pullsOf, SELECTION } from './printCommands.ts'
 import { sendEach } from './sendCommand.ts'
@@ -15,7 +15,7 @@ export const copyMessages = command({
     topic: required('t', 'name of the topic, which both clusters have'),
     destination: required(
       'd',
-      'name servers of the other cluster; the context that has them provides the account'
+      'name servers of the other cluster; the context that has them provides the account and TLS'
     ),
     ...SELECTION
   },
@@ -23,8 +23,12 @@ export const copyMessages = command({
   async *run(context, options) {
     const { topic, destination: nameServers } = options
     const queues = subscribeQueues(await context.admin.route(topic))
-    const credentials = await accountFor(context.io, nameServers)
-    const producer = await context.producer('PID_COPYMESSAGES', { nameServers, credentials })
+    const cluster = await clusterWith(context.io, nameServers)
+    const producer = await context.producer('PID_COPYMESSAGES', {
+      nameServers,
+      platform: await platformFor(context.platform, cluster),
+      ...accountOf(cluster)
+    })
     // Messages of one queue stay together, in their order.
     const send = (message: ReceivedMessage): Promise<unknown> =>
       sendCopy(producer, message, { selectQueue: all => all[message.queue.queueId % all.length]! })

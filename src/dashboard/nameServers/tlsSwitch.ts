@@ -1,4 +1,4 @@
-import type { Network, TlsSettings } from '../../platform/index.ts'
+import { type Network, type TlsSettings, withClientTls } from '../../platform/index.ts'
 
 /** A network whose new connections to name servers and brokers use TLS if `isOn` is set. */
 export class TlsSwitch {
@@ -9,14 +9,6 @@ export class TlsSwitch {
     this.isOn = settings.connects
     // Use one object per choice, because the network caches certificates by settings object.
     const [on, off] = [true, false].map(connects => ({ ...settings, connects }))
-    this.network = {
-      listen: (options, onConnection) => network.listen(options, onConnection),
-      connect: options =>
-        network.connect(
-          options.tls === true ? { ...options, tls: (this.isOn ? on : off)! } : options
-        ),
-      hostAddresses: () => network.hostAddresses(),
-      addressOf: host => network.addressOf(host)
-    }
+    this.network = withClientTls(network, () => (this.isOn ? on : off)!)
   }
 }

@@ -35,9 +35,15 @@ export function plainSocketOf(secure: Socket): Socket {
   return (secure as unknown as { _parent: Socket })._parent
 }
 
-/** @throws Error that describes the problem with a server's files. */
-export async function checkTls({ testMode, server }: TlsSettings): Promise<void> {
-  if (!testMode) await new FileIdentity(server, 'server', silentLogger).current()
+/**
+ * Resolves to the PEM texts of one side's files.
+ * @throws Error that describes the problem with them.
+ */
+export async function checkTls(
+  settings: TlsSettings,
+  side: 'server' | 'client' = 'server'
+): Promise<SecureContextOptions> {
+  return settings.testMode ? {} : await new FileIdentity(settings, side, silentLogger).current()
 }
 
 /**
@@ -74,11 +80,10 @@ export class Encryption {
   ) {
     this.settings = settings
     this.#protocols = protocols
-    if (!settings.testMode)
-      this.#server = new FileIdentity(settings.server, 'server', logger, inherited)
+    if (!settings.testMode) this.#server = new FileIdentity(settings, 'server', logger, inherited)
     else if (inherited === null) this.#server = SelfSignedIdentity.fallbackFor(settings.server)
     else this.#server = { current: async () => inherited }
-    this.#client = new FileIdentity(settings.client, 'client', logger)
+    this.#client = new FileIdentity(settings, 'client', logger)
     this.#verifiedClients = new VerifiedPeers(this.#server)
     this.#verifiedServers = new VerifiedPeers(this.#client)
   }

@@ -29,6 +29,8 @@ export interface TlsSettings {
   /** Whether a server that fails the handshake is tried again without TLS. Default false. */
   readonly fallsBack?: boolean
   readonly client: TlsFiles
+  /** PEM texts for those files of `client` that have no path. */
+  readonly clientPem?: { ca?: string; cert?: string; key?: string } | undefined
 }
 
 const NO_FILES: TlsFiles = {

@@ -3,7 +3,7 @@ import type { SecureContextOptions } from 'node:tls'
 import { isDeepStrictEqual } from 'node:util'
 import type { Logger } from '../logger.ts'
 import { reasonOf } from '../logging/reasonOf.ts'
-import type { TlsFiles } from './tls.ts'
+import type { TlsFiles, TlsSettings } from './tls.ts'
 
 const RECHECK_MS = 500
 
@@ -37,6 +37,7 @@ export class SelfSignedIdentity implements TlsIdentity {
 /** Files named by RocketMQ's `tls.server.*` or `tls.client.*`. */
 export class FileIdentity implements TlsIdentity {
   readonly #files: TlsFiles
+  readonly #texts: TlsSettings['clientPem']
   readonly #side: 'server' | 'client'
   readonly #logger: Logger
   #lastValid: SecureContextOptions | null
@@ -47,13 +48,14 @@ export class FileIdentity implements TlsIdentity {
   #problem = ''
 
   constructor(
-    files: TlsFiles,
+    settings: TlsSettings,
     side: 'server' | 'client',
     logger: Logger,
     lastValid: SecureContextOptions | null = null
   ) {
     this.#lastValid = lastValid
-    this.#files = files
+    this.#files = settings[side]
+    this.#texts = side === 'client' ? settings.clientPem : undefined
     this.#side = side
     this.#logger = logger
   }
@@ -109,7 +111,7 @@ export class FileIdentity implements TlsIdentity {
     // All reads settle first, so that the reported error does not depend on their timing.
     await Promise.allSettled(reads)
     const [key, cert, ca] = await Promise.all(reads)
-    const options: SecureContextOptions = {}
+    const options: SecureContextOptions = { ...this.#texts }
     if (key !== undefined) options.key = key
     if (keyPassword !== null) options.passphrase = keyPassword
     if (cert !== undefined) options.cert = cert
