@@ -7,7 +7,8 @@ export {
   keySpec,
   LiveConfig,
   type Settings,
-  shownValue
+  shownValue,
+  UNROUTABLE_HOST
 } from './config/index.ts'
 export type { Caller, Handler } from './core/handler.ts'
 export type { LeaderTerm } from './core/leaderTerm.ts'

@@ -18,7 +18,13 @@ import {
   type WritableStore
 } from '../store/index.ts'
 import { assertUniqueBrokerName } from './cluster/registration/index.ts'
-import { type LiveConfig, reportKeys, reportOversized, type Settings } from './config/index.ts'
+import {
+  type LiveConfig,
+  reportKeys,
+  reportOversized,
+  type Settings,
+  UNROUTABLE_HOST
+} from './config/index.ts'
 import { PullPath } from './consume/pull/index.ts'
 import { NO_AUDIT, OPEN_GATE } from './core/access.ts'
 import { unmetered } from './core/metering.ts'
@@ -220,7 +226,11 @@ async function storeAddress(
   const { publicHost, storeAddress } = settings
   if (publicHost === storeAddress) return storeAddress
   try {
-    return await network.addressOf(publicHost)
+    const address = await network.addressOf(publicHost)
+    // Debian resolves a machine's own name to 127.0.1.1.
+    return UNROUTABLE_HOST.test(address) && !UNROUTABLE_HOST.test(publicHost)
+      ? storeAddress
+      : address
   } catch (error) {
     const reason = reasonOf(error)
     logger.warn(

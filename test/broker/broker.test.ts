@@ -42,12 +42,18 @@ t.test('a broker that starts again has everything it had', async t => {
 t.test('message ids have the address that brokerIP1 resolves to', async t => {
   const addressOf = async (host: string): Promise<string> => {
     if (host === 'rmqbroker') return '10.7.0.3'
+    if (host === 'debian') return '127.0.1.1'
     throw new Error(`no ${host}`)
   }
-  const host = { ...platform, network: { ...platform.network, addressOf } }
+  const host = {
+    ...platform,
+    network: { ...platform.network, addressOf, hostAddresses: () => ['10.7.0.9'] }
+  }
   const broker = await startBroker(t, { brokerIP1: 'rmqbroker' }, silentLogger, host)
   t.match(broker.address, /^rmqbroker:\d+$/, 'what clients are told')
   t.strictSame([...broker.storeHost.subarray(0, 4)], [10, 7, 0, 3])
   const lost = await startBroker(t, { brokerIP1: 'nowhere' }, silentLogger, host)
   t.equal(lost.storeHost.length, 8, 'one of this host')
+  const own = await startBroker(t, { brokerIP1: 'debian' }, silentLogger, host)
+  t.strictSame([...own.storeHost.subarray(0, 4)], [10, 7, 0, 9], 'not the loopback')
 })

@@ -16,7 +16,7 @@ export const brokerKeys = {
   brokerIP1: stringKey(
     '',
     'start',
-    'Address advertised to clients; default: an address of this host.'
+    'Address advertised to clients; default: bindAddress if set, else the host of this member in dLegerPeers, else an address of this machine.'
   ),
   brokerIP2: stringKey(
     '',
@@ -232,7 +232,7 @@ export const brokerKeys = {
   metricsPromExporterHost: stringKey(
     '',
     'start',
-    'Address that PROM listens at; empty: brokerIP1.'
+    'Address that PROM listens at; empty: brokerIP1, or bindAddress if that is not an address of this machine, or if dLegerPeers has another host.'
   ),
   metricsLabel: stringKey('', 'start', 'Labels that every metric has: name:value, with commas.'),
   metricsOtelCardinalityLimit: intKey(50_000, 'start', 'Maximum number of series per metric.', 1),

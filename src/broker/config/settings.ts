@@ -110,15 +110,27 @@ const MS_PER_HOUR = 3_600_000
 /** `BrokerController.initialize`: a shorter haMasterAddress counts as none. */
 const HA_ADDRESS_CHARACTERS_MIN = 6
 
+/** Hosts that cannot name this machine to another: loopback, link-local, or all interfaces. */
+export const UNROUTABLE_HOST = /^(localhost$|127\.\d+\.\d+\.\d+$|::1?$|fe80:|0\.0\.0\.0$)/i
+
 function localHost(platform: Platform): string {
   const addresses = platform.network.hostAddresses()
-  const outside = addresses.filter(address => !/^(127\.|::1$|fe80:)/.test(address))
+  const outside = addresses.filter(address => !UNROUTABLE_HOST.test(address))
   const v4 = outside.filter(address => !address.includes(':'))
   // As RocketMQ's `RemotingUtil.getLocalAddress`: the first IPv4 address that does not begin with
   // 192.168, else the last one, else the first IPv6 one.
   return (
     v4.find(address => !address.startsWith('192.168')) ?? v4.at(-1) ?? outside[0] ?? '127.0.0.1'
   )
+}
+
+/** Returns the default of `brokerIP1`: the host that the configuration gives this broker. */
+function ownHost(values: ConfigValues, platform: Platform): string {
+  if (!['', '0.0.0.0', '::'].includes(values.bindAddress)) return values.bindAddress
+  const peers = values.enableDLegerCommitLog ? parsePeers(values.dLegerPeers) : []
+  const self = typeof peers === 'string' ? null : peers.find(({ id }) => id === values.dLegerSelfId)
+  // RocketMQ's samples list 127.0.0.1, and still serve clients on other machines.
+  return self == null || UNROUTABLE_HOST.test(self.host) ? localHost(platform) : self.host
 }
 
 function isNumeric(host: string): boolean {
@@ -279,7 +291,7 @@ export function compileSettings(values: ConfigValues, platform: Platform): Setti
   const brokerName = values.brokerName || (grouped ? raftGroup : hostName(platform))
   checkName('brokerName', brokerName, problems)
   checkName('brokerClusterName', values.brokerClusterName, problems)
-  const publicHost = values.brokerIP1 !== '' ? values.brokerIP1 : localHost(platform)
+  const publicHost = values.brokerIP1 !== '' ? values.brokerIP1 : ownHost(values, platform)
   const haHost = values.brokerIP2 !== '' ? values.brokerIP2 : publicHost
   const selfId = grouped ? values.dLegerSelfId : part === 'slave' ? `s${values.brokerId}` : 'n0'
   const peers = members(values, { id: selfId, host: haHost, port: haPort(values) }, problems)

@@ -1,5 +1,19 @@
-import type { Broker } from '../../broker/index.ts'
+import { type Broker, UNROUTABLE_HOST } from '../../broker/index.ts'
 import { type Logger, reasonOf, serveMetrics } from '../../platform/index.ts'
+
+/**
+ * Returns the default of `metricsPromExporterHost`: `brokerIP1`, as in RocketMQ, if Prometheus can
+ * mean no other address. Behind NAT, or with another host in `dLegerPeers`, it is `bindAddress`.
+ */
+async function defaultHost({ config, platform: { network } }: Broker): Promise<string> {
+  const { publicHost, listenHost, peers, selfId } = config.settings
+  const { host } = peers.find(({ id }) => id === selfId)!
+  if (host !== publicHost && !UNROUTABLE_HOST.test(host)) return listenHost
+  if (UNROUTABLE_HOST.test(publicHost)) return publicHost
+  const address = await network.addressOf(publicHost).catch(() => '')
+  const isOwn = network.hostAddresses().includes(address) && !UNROUTABLE_HOST.test(address)
+  return isOwn ? address : listenHost
+}
 
 /**
  * Starts the exporter that `metricsExporterType` selects. If that fails, the broker still serves
@@ -16,11 +30,11 @@ export async function startMetrics(
     logger.warn(`LMQ7009: Not supported: metricsExporterType=${type}. Use PROM.`)
     return null
   }
-  const host = values.metricsPromExporterHost || settings.publicHost
+  const host = values.metricsPromExporterHost || (await defaultHost(broker))
   const port = values.metricsPromExporterPort
   try {
     const server = await serveMetrics({
-      host,
+      host: host === '0.0.0.0' ? undefined : host,
       port,
       logger,
       processLabels: {

@@ -442,6 +442,29 @@ t.test('clients get a reachable address, also in a home network', async t => {
   t.equal(hostOn('fe80::1', '127.0.0.1', '::1'), '127.0.0.1')
 })
 
+t.test('without brokerIP1, a broker advertises the host that its file gives it', async t => {
+  const hostAddresses = (): string[] => ['192.0.2.11', '10.0.0.11', '127.0.0.1']
+  const machine = { ...platform, network: { ...platform.network, hostAddresses } }
+  const advertised = (host: string, more: Record<string, string> = {}): string => {
+    const entries = Object.entries({
+      enableDLegerCommitLog: 'true',
+      dLegerGroup: 'g',
+      dLegerPeers: `n0-10.0.0.10:40911;n1-${host}:40911`,
+      dLegerSelfId: 'n1',
+      ...more
+    })
+    return new LiveConfig([...base, ...entries], {}, machine).settings.publicHost
+  }
+  t.equal(advertised('10.0.0.11'), '10.0.0.11')
+  t.equal(advertised('mq-1.example'), 'mq-1.example')
+  t.equal(advertised('[2001:db8::5]'), '2001:db8::5')
+  for (const host of ['127.0.0.1', 'localhost', '[::1]', '0.0.0.0'])
+    t.equal(advertised(host), '192.0.2.11', `${host} is of no use to other machines`)
+  t.equal(advertised('10.0.0.11', { brokerIP1: '203.0.113.1' }), '203.0.113.1')
+  t.equal(advertised('10.0.0.11', { bindAddress: '127.0.0.1' }), '127.0.0.1', 'the only open one')
+  t.equal(advertised('10.0.0.11', { enableDLegerCommitLog: 'false' }), '192.0.2.11')
+})
+
 t.test('a host name in brokerIP1 is published, and message ids contain an address', async t => {
   const { settings } = load([['brokerIP1', 'leader.example']])
   t.equal(settings.publicHost, 'leader.example')

@@ -1,6 +1,8 @@
 import {
   challengeOf,
   declarations,
+  decodeHost,
+  hostText,
   introductionRequest,
   membershipProof,
   type RemotingCommand,
@@ -33,11 +35,11 @@ export class MemberLinks {
   /** Called after a link that `find` lacked was opened. */
   onOpen: () => void = () => {}
 
-  /** `address` is `brokerIP1:port` of this broker. */
-  constructor(o: { secrets: Secrets; client: RemotingClient; address: string }) {
+  constructor(o: { secrets: Secrets; client: RemotingClient; storeHost: Buffer }) {
     this.#secrets = o.secrets
     this.#client = o.client
-    this.#address = o.address
+    // The receiver needs a numeric address, and `brokerIP1` may be a name.
+    this.#address = hostText(decodeHost(o.storeHost))
   }
 
   /** Returns the link to the member at `host:port`; null while it is being opened or renewed. */
