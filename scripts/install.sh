@@ -1,10 +1,12 @@
 #!/bin/sh
-# Installs an unpacked release archive as systemd services: install.sh [--remove]
+# Installs an unpacked release archive as systemd services: install.sh [FOLDER | --remove]
 # Creates the user ledgermq, and:
 #   /opt/ledgermq         the program, a link to the folder of its version
 #   /etc/ledgermq         settings
 #   /var/lib/ledgermq     data
-# To upgrade, run the same command from the newer archive; settings and data are kept. They are also kept by
+# FOLDER is this machine's folder from `mqadmin init`: its files are installed, and its services enabled and started.
+# A later FOLDER changes only the lines that differ from the earlier one, and then restarts the services.
+# To upgrade, run install.sh from the newer archive; settings and data are kept. They are also kept by
 # --remove, which removes the services and the program. With DESTDIR=FOLDER, the files are installed below that
 # folder and no user is created, which is useful for building packages.
 set -eu
@@ -47,9 +49,32 @@ if [ "${1:-}" = --remove ]; then
   rm -f "$to/opt/ledgermq"
   echo "Settings and data stay. To remove them: rm -r /etc/ledgermq /var/lib/ledgermq; userdel ledgermq"
   exit
-elif [ $# != 0 ]; then
-  echo "Usage: install.sh [--remove]" >&2
+elif [ $# -gt 1 ] || case "${1:-}" in -*) true ;; *) false ;; esac; then
+  echo "Usage: install.sh [FOLDER | --remove]" >&2
   exit 2
+fi
+
+conf="$to/etc/ledgermq"
+data="$to/var/lib/ledgermq"
+# The files of the last FOLDER, by which the next one's changes are told from edits on this machine.
+previous="$conf/.installed"
+folder="${1:-}"
+fail() { echo "$1 Nothing was installed." >&2 && exit 1; }
+# member FILE: prints the group and the id of a broker's file.
+member() { sed -n -e 's/^ *dLegerGroup *= *//p' -e 's/^ *dLegerSelfId *= *//p' "$1" | sort | tr '\n' ' '; }
+if [ $# = 1 ]; then
+  for file in broker.conf environment tls.conf secrets.key; do
+    [ -f "$folder/conf/$file" ] || fail "$folder has no conf/$file: name this machine's folder from mqadmin init."
+  done
+  ! grep -q '^ROCKETMQ_HOME=' "$folder/conf/environment" || fail "$folder was written with --inPlace."
+  # A member's store is unusable under another name, or without its key.
+  if [ -d "$data/store" ] && [ -f "$conf/broker.conf" ] && [ -n "$(member "$conf/broker.conf")" ]; then
+    anew="To start over, run install.sh --remove, and move /etc/ledgermq and /var/lib/ledgermq away."
+    [ "$(member "$conf/broker.conf")" = "$(member "$folder/conf/broker.conf")" ] ||
+      fail "This machine is $(member "$conf/broker.conf")and $folder is another one's folder. $anew"
+    grep -qsxFf "$folder/conf/secrets.key" "$conf/secrets.key" "$previous/secrets.key" ||
+      fail "This machine is a member of a cluster with other secrets than those of $folder. $anew"
+  fi
 fi
 
 # Services use this PATH, not the shell's.
@@ -69,10 +94,52 @@ if [ "$here" != "$to/opt/$version" ]; then
   mv "$to/opt/$version.new" "$to/opt/$version"
 fi
 ln -sfn "$version" "$to/opt/ledgermq"
+mkdir -p "$conf" "$to/etc/systemd/system" "$data"
+
+# merged NAME: prints an installed file of keys and values with the changes that FOLDER has since the last one.
+merged() {
+  awk '{ key = $0; isEntry = key !~ /^[ \t]*#/ && sub(/[ \t]*=.*/, "", key) }
+    FILENAME == ARGV[1] { if (isEntry) before[key] = $0; next }
+    FILENAME == ARGV[2] { if (isEntry) after[key] = $0; next }
+    !isEntry || before[key] == after[key] { print; next }
+    { if (after[key] != "") print after[key]; done[key] = 1 }
+    END { for (key in after) if (after[key] != "" && after[key] != before[key] && !(key in done)) print after[key] }
+  ' "$previous/$1" "$folder/conf/$1" "$conf/$1"
+}
+# Servers read new certificates and keys without a restart.
+start=start
+isFirstFolder=
+if [ -n "$folder" ]; then
+  umask 077
+  [ -d "$previous" ] || isFirstFolder=yes
+  mkdir -p "$previous"
+  for file in "$folder"/conf/*; do
+    name="${file##*/}"
+    if [ -e "$conf/$name" ] && cmp -s "$file" "$previous/$name"; then continue; fi
+    cp -R "$file" "$conf/$name.new"
+    if [ -e "$conf/$name" ] && ! cmp -s "$conf/$name" "$previous/$name" && ! cmp -s "$conf/$name" "$file"; then
+      case "$name" in
+        *.conf | *.properties | environment) [ ! -f "$previous/$name" ] || merged "$name" >"$conf/$name.new" ;;
+      esac
+      cp "$conf/$name" "$conf/$name.before"
+      echo "/etc/ledgermq/$name has changed. Its earlier content is in $name.before."
+    fi
+    mv "$conf/$name.new" "$conf/$name"
+    cp -R "$file" "$previous/"
+    case "$name" in *.pem | *.key) ;; *) start=restart ;; esac
+  done
+  # Later changes of the console's logins are made on its machine.
+  users=rocketmq-console/data/users.properties
+  if [ -f "$folder/$users" ] && [ ! -e "$data/$users" ]; then
+    mkdir -p "$data/${users%/*}"
+    cp "$folder/$users" "$data/$users"
+  fi
+  umask 022
+fi
 
 # keep FILE: writes standard input to a configuration file, unless the file exists.
-keep() { [ -e "$to/etc/ledgermq/$1" ] || cat >"$to/etc/ledgermq/$1"; }
-mkdir -p "$to/etc/ledgermq" "$to/etc/systemd/system" "$to/var/lib/ledgermq"
+# A machine with a FOLDER gets no samples: they would run a service without accounts.
+keep() { [ -d "$previous" ] || [ -e "$conf/$1" ] || cat >"$conf/$1"; }
 keep environment <<'END'
 # Applies to all LedgerMQ services. Separate several name servers with ";".
 NAMESRV_ADDR=127.0.0.1:9876
@@ -112,5 +179,36 @@ id ledgermq >/dev/null 2>&1 ||
 chown -R ledgermq:ledgermq /etc/ledgermq
 chmod 750 /etc/ledgermq
 chown ledgermq:ledgermq /var/lib/ledgermq
+[ ! -d "$data/rocketmq-console" ] || chown -R ledgermq:ledgermq "$data/rocketmq-console"
 if [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
-echo "Edit /etc/ledgermq, then run: systemctl enable --now ledgermq-namesrv ledgermq-broker"
+if [ -z "$folder" ]; then
+  if [ -d "$previous" ]; then
+    echo "Restart the services to run this version, one machine at a time."
+  else
+    echo "For a single broker, run: systemctl enable --now ledgermq-namesrv ledgermq-broker"
+  fi
+  exit
+fi
+
+services=
+others=
+for pair in namesrv:namesrv.conf broker:broker.conf proxy:rmq-proxy.json mqtt:mqtt.conf amqp:amqp.conf \
+  console:console.properties; do
+  if [ -f "$folder/conf/${pair#*:}" ]; then
+    services="$services ledgermq-${pair%:*}"
+  else
+    others="$others ledgermq-${pair%:*}"
+  fi
+done
+if [ ! -d /run/systemd/system ]; then
+  echo "The files are installed, but systemd is not running. Enable and start:$services" >&2
+  exit 1
+fi
+# shellcheck disable=SC2086 # several names in one variable
+{
+  # The services of an earlier trial have no accounts.
+  [ -z "$isFirstFolder" ] || [ -z "$others" ] || systemctl disable --quiet --now $others
+  systemctl enable --quiet $services
+  systemctl "$start" $services
+}
+echo "Started:$services. When all machines are installed, run: mqadmin check"

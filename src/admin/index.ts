@@ -32,6 +32,7 @@ export * as groupCommands from './groups/groupCommands.ts'
 export * as keyCommands from './groups/keyCommands.ts'
 export { keyProgressOf } from './groups/keyCommands.ts'
 export * as offsetCommands from './groups/offsetCommands.ts'
+export { type InitRequest, type InitResult, initCluster } from './init/initCluster.ts'
 export {
   availableActions,
   trackMessage

@@ -58,6 +58,7 @@ import * as offsets from './groups/offsetCommands.ts'
 import { consumerProgress } from './groups/progressCommand.ts'
 import * as protection from './groups/protectionCommands.ts'
 import { clearSkippedMessages } from './groups/skippedCommand.ts'
+import { init } from './init/initCommand.ts'
 import { consumeMessage } from './messages/consumeCommand.ts'
 import { copyMessages } from './messages/copyCommand.ts'
 import { discardDeadLetters } from './messages/discardCommand.ts'
@@ -162,6 +163,7 @@ const SECTIONS: Sections = {
     lite.triggerLiteDispatch
   ],
   Settings: [
+    init,
     contextCommand,
     brokers.getBrokerConfig,
     brokers.updateBrokerConfig,

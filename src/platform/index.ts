@@ -90,10 +90,14 @@ export { PeriodicTask, type PeriodicWork } from './time/periodicTask.ts'
 export { Rate } from './time/rate.ts'
 export { Stalls } from './time/stalls.ts'
 export { TooMuchWorkError, withCpuLimit } from './time/within.ts'
+export type { KeyAndCertificate } from './tls/certificate.ts'
 export { checkTls } from './tls/encryption.ts'
 export {
   authorityIds,
+  checkCertificate,
   expiryOf,
+  issueCertificate,
+  makeAuthority,
   readCertificates,
   writeMemberCertificates
 } from './tls/memberCertificates.ts'

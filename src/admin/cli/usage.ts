@@ -68,7 +68,8 @@ export function helpText(command: Command): string {
 /** The output of `mqadmin --help`. With the next prompt, it fits 24 lines of 80 columns. */
 export const EVERYDAY_HELP = `Usage: mqadmin <command> [-n <name servers>] [--format json] [options]
 
-Cluster    check               Is all well? Name each problem and its remedy
+Cluster    init                Write the files of a secured cluster
+           check               Is all well? Name each problem and its remedy
            clusterList         Show the clusters and their brokers
            raftStatus          Show the leader and the members of each group
 Topics     topicList           List the topics

@@ -6,16 +6,28 @@ import { javaProperties } from './javaProperties.ts'
 const FILE = '/etc/rocketmq/tls.properties'
 /** RocketMQ reads these two from its options only. */
 const NOT_IN_FILE = new Set(['tls.server.mode', 'tls.enable'])
+/** LedgerMQ's own file, below ROCKETMQ_HOME. It may have all options. */
+const OWN_FILE = 'conf/tls.conf'
+/** Defaults if that file exists, so that a missing line never turns a protection off. */
+const STRICT: readonly [string, string][] = [
+  ['tls.server.mode', 'enforcing'],
+  ['tls.enable', 'true'],
+  ['tls.test.mode.enable', 'false'],
+  ['tls.client.authServer', 'true']
+]
 
 /**
  * Reads TLS settings as RocketMQ does (`TlsSystemConfig`): `-Dtls.…=…` among Java's options,
- * overridden by the file `tls.config.file`.
+ * overridden by the file `tls.config.file`. Both override conf/tls.conf.
  * @throws Error that explains an invalid value.
  */
 export function readTlsSettings(env: Record<string, string | undefined>): TlsSettings {
-  const values = javaProperties(env)
+  const java = javaProperties(env)
+  const home = java.get('rocketmq.home.dir') ?? env['ROCKETMQ_HOME']
+  const own = home === undefined ? null : readFile(`${home}/${OWN_FILE}`, false)
+  const values = new Map([...(own === null ? [] : [...STRICT, ...own]), ...java])
   const file = values.get('tls.config.file') ?? FILE
-  for (const [key, value] of readFile(file, values.has('tls.config.file')))
+  for (const [key, value] of readFile(file, values.has('tls.config.file')) ?? [])
     if (!NOT_IN_FILE.has(key)) values.set(key, value)
   const mode = oneOf(values, 'tls.server.mode', ['disabled', 'permissive', 'enforcing'] as const)
   return {
@@ -31,12 +43,13 @@ export function readTlsSettings(env: Record<string, string | undefined>): TlsSet
   }
 }
 
-function readFile(path: string, isNeeded: boolean): Iterable<[string, string]> {
+/** Returns null for a missing file that is not needed. */
+function readFile(path: string, isNeeded: boolean): Iterable<[string, string]> | null {
   try {
     return parsePropertiesFile(readFileSync(path)).entries
   } catch (error) {
-    if (!isNeeded && (error as NodeJS.ErrnoException).code === 'ENOENT') return []
-    throw new Error(`tls.config.file: ${reasonOf(error)}`, { cause: error })
+    if (!isNeeded && (error as NodeJS.ErrnoException).code === 'ENOENT') return null
+    throw new Error(`${isNeeded ? 'tls.config.file' : path}: ${reasonOf(error)}`, { cause: error })
   }
 }
 

@@ -1,9 +1,10 @@
 /** Import this module on demand: the library takes about 0.15 s of CPU time to load. */
 // The library needs this polyfill while it loads.
 import 'reflect-metadata'
-import { createPrivateKey, generateKeyPair, subtle } from 'node:crypto'
+import { createPrivateKey, createPublicKey, generateKeyPair, subtle } from 'node:crypto'
+import { isIP } from 'node:net'
 import { promisify } from 'node:util'
-import { BasicConstraintsExtension, Name, X509CertificateGenerator } from '@peculiar/x509'
+import * as x509 from '@peculiar/x509'
 
 const KEY_BITS = 2048
 const SIGNATURE = { name: 'RSASSA-PKCS1-v1_5', hash: 'SHA-256' }
@@ -26,30 +27,47 @@ export interface CertificateOptions {
   readonly isAuthority?: boolean
   /** The signing authority's name and RSA key. Default: self-signed. */
   readonly issuer?: { readonly name: string; readonly key: string }
+  /** Host names and IP addresses of a server, for clients that verify them. Default: none. */
+  readonly hosts?: readonly string[]
 }
 
 /** Creates a key and a certificate (RFC 5280). */
 export async function makeCertificate(
   options: CertificateOptions = {}
 ): Promise<KeyAndCertificate> {
-  const { name = 'localhost', days = DAYS, isAuthority = false, issuer } = options
+  const { name = 'localhost', days = DAYS, isAuthority = false, issuer, hosts = [] } = options
   const nowMs = Date.now()
   const { privateKey, publicKey } = await promisify(generateKeyPair)('rsa', {
     modulusLength: KEY_BITS,
     publicKeyEncoding: { type: 'spki', format: 'der' },
     privateKeyEncoding: { type: 'pkcs1', format: 'pem' }
   })
-  const signer = createPrivateKey(issuer?.key ?? privateKey).export({
-    type: 'pkcs8',
-    format: 'der'
-  })
-  const certificate = await X509CertificateGenerator.create({
+  const signerKey = issuer?.key ?? privateKey
+  const signer = createPrivateKey(signerKey).export({ type: 'pkcs8', format: 'der' })
+  // Strict verifiers, such as Python's since 3.13, require the key ids and an authority's usage.
+  const extensions: x509.Extension[] = [
+    new x509.BasicConstraintsExtension(isAuthority, undefined, true),
+    await x509.SubjectKeyIdentifierExtension.create(publicKey)
+  ]
+  if (isAuthority)
+    extensions.push(new x509.KeyUsagesExtension(x509.KeyUsageFlags.keyCertSign, true))
+  if (hosts.length > 0)
+    extensions.push(
+      new x509.SubjectAlternativeNameExtension(
+        hosts.map(value => ({ type: isIP(value) === 0 ? 'dns' : 'ip', value }))
+      ),
+      new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth]),
+      await x509.AuthorityKeyIdentifierExtension.create(
+        createPublicKey(signerKey).export({ type: 'spki', format: 'der' })
+      )
+    )
+  const certificate = await x509.X509CertificateGenerator.create({
     subject: commonName(name),
     issuer: commonName(issuer?.name ?? name),
     // A client's clock may be slow.
     notBefore: new Date(nowMs - DAY_MS),
     notAfter: new Date(nowMs + days * DAY_MS),
-    extensions: [new BasicConstraintsExtension(isAuthority, undefined, true)],
+    extensions,
     publicKey,
     signingKey: await subtle.importKey('pkcs8', signer, SIGNATURE, false, ['sign'])
   })
@@ -57,6 +75,6 @@ export async function makeCertificate(
 }
 
 /** Encodes the name as UTF8String, as existing authorities have it: some peers compare bytes. */
-function commonName(name: string): Name {
-  return new Name([{ CN: [{ utf8String: name }] }])
+function commonName(name: string): x509.Name {
+  return new x509.Name([{ CN: [{ utf8String: name }] }])
 }

@@ -1,13 +1,15 @@
 /**
- * Certificates with which the members of a group authenticate each other, signed by the group's own
- * authority.
+ * A cluster's own certificate authorities: that with which the members of a group authenticate each
+ * other, and that with which clients verify the servers.
  */
-import { X509Certificate } from 'node:crypto'
+import { createPrivateKey, X509Certificate } from 'node:crypto'
+import { isIP } from 'node:net'
 import { join } from 'node:path'
 import type { Disk } from '../disk.ts'
+import type { KeyAndCertificate } from './certificate.ts'
 
 const AUTHORITY_DAYS = 3650
-const MEMBER_DAYS = 825
+const ISSUED_DAYS = 825
 const DAY_MS = 86_400_000
 const SECRET_MODE = 0o600
 export const PEM = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----\n?/g
@@ -23,6 +25,62 @@ export interface MemberCertificates {
   readonly expiresMs: number
 }
 
+/** Creates an authority. `purpose` is part of its name. */
+export async function makeAuthority(purpose: string): Promise<KeyAndCertificate> {
+  const { makeCertificate } = await import('./certificate.ts')
+  // Each one needs a name of its own, or the wrong one is tried for a certificate.
+  const name = `LedgerMQ ${purpose} ${new Date().toISOString()}`
+  return await makeCertificate({ name, days: AUTHORITY_DAYS, isAuthority: true })
+}
+
+/**
+ * Creates a key and a certificate for 825 days, or until the authority expires. Rejects if it has
+ * expired. A server's certificate needs `hosts`.
+ */
+export async function issueCertificate(
+  authority: KeyAndCertificate,
+  name: string,
+  hosts: readonly string[] = []
+): Promise<KeyAndCertificate> {
+  const { makeCertificate } = await import('./certificate.ts')
+  const { subject, validTo } = new X509Certificate(authority.cert)
+  const days = Math.min(ISSUED_DAYS, Math.floor((Date.parse(validTo) - Date.now()) / DAY_MS))
+  const issuer = { name: subject.replace(/^CN=/, ''), key: authority.key }
+  if (days < 1) throw new Error(`the authority "${issuer.name}" has expired: create a new one`)
+  return await makeCertificate({ name, days, issuer, hosts })
+}
+
+/**
+ * Returns those of `hosts` that a server's certificate does not name. Throws unless it is valid now,
+ * matches its key, and leads to a root among the authorities of the PEM text `trusted`.
+ */
+export function checkCertificate(
+  { key, cert }: KeyAndCertificate,
+  trusted: string,
+  hosts: readonly string[]
+): string[] {
+  const parse = (text: string) => (text.match(PEM) ?? []).map(pem => new X509Certificate(pem))
+  const [own, ...intermediates] = parse(cert)
+  if (own === undefined) throw new Error('it has no certificate in PEM format')
+  if (!/-BEGIN (RSA |EC )?PRIVATE KEY-----\s+[^P\s]/.test(key))
+    throw new Error('its key must be in PEM format, without a password')
+  if (!own.checkPrivateKey(createPrivateKey(key))) throw new Error('it does not match its key')
+  const authorities = parse(trusted)
+  const unused = new Set([...authorities, ...intermediates])
+  for (let link = own; ; ) {
+    const { validFrom, validTo, subject, issuer } = link
+    if (Date.parse(validFrom) > Date.now() || Date.parse(validTo) < Date.now())
+      throw new Error(`${JSON.stringify(subject)} is valid only from ${validFrom} to ${validTo}`)
+    if (authorities.includes(link) && subject === issuer) break
+    const next = [...unused].find(one => one.subject === issuer && link.verify(one.publicKey))
+    if (next === undefined)
+      throw new Error(`the trusted authorities lack its issuer ${JSON.stringify(issuer)}`)
+    unused.delete(next)
+    link = next
+  }
+  return hosts.filter(host => !(isIP(host) === 0 ? own.checkHost(host) : own.checkIP(host)))
+}
+
 /**
  * Writes `<id>.key` and `<id>.pem` for each member, and creates or reads the authority's `ca.key`
  * and `ca.pem`. With `renewsAuthority`, a new authority replaces the previous one, and
@@ -35,7 +93,6 @@ export async function writeMemberCertificates(
   ids: readonly string[],
   renewsAuthority: boolean
 ): Promise<MemberCertificates> {
-  const { makeCertificate } = await import('./certificate.ts')
   const keyPath = join(directory, 'ca.key')
   const certPath = join(directory, 'ca.pem')
   await disk.makeDirectory(directory)
@@ -47,9 +104,7 @@ export async function writeMemberCertificates(
   const isNewAuthority = renewsAuthority || !exists
   if (isNewAuthority) {
     const before = exists ? ((await disk.readFile(certPath)).toString().match(PEM) ?? []) : []
-    // Each one needs a name of its own, or the wrong one is tried for a certificate.
-    const name = `LedgerMQ members ${new Date().toISOString()}`
-    const created = await makeCertificate({ name, days: AUTHORITY_DAYS, isAuthority: true })
+    const created = await makeAuthority('members')
     const both = Buffer.from(created.cert + (before[0] ?? ''))
     if (exists) await disk.writeFileAtomic(join(directory, 'ca-both.pem'), both)
     // Members may read this very directory, so it passes through the same transition.
@@ -58,22 +113,15 @@ export async function writeMemberCertificates(
   }
   const [authority] = (await disk.readFile(certPath)).toString().match(PEM) ?? []
   if (authority === undefined) throw new Error(`${certPath} has no certificate`)
-  const { subject, validTo } = new X509Certificate(authority)
-  const daysLeft = Math.floor((Date.parse(validTo) - Date.now()) / DAY_MS)
-  const days = Math.min(MEMBER_DAYS, daysLeft)
-  if (days < 1) throw new Error(`${certPath} has expired: create a new authority`)
-  const issuer = {
-    name: subject.replace(/^CN=/, ''),
-    key: (await disk.readFile(keyPath)).toString()
-  }
+  const issuer = { cert: authority, key: (await disk.readFile(keyPath)).toString() }
   for (const id of ids) {
-    const { key, cert } = await makeCertificate({ name: id, days, issuer })
+    const { key, cert } = await issueCertificate(issuer, id)
     await disk.writeFileAtomic(join(directory, `${id}.key`), Buffer.from(key), SECRET_MODE)
     await disk.writeFileAtomic(join(directory, `${id}.pem`), Buffer.from(cert))
   }
   const revokes = renewsAuthority && exists
   if (revokes) await disk.writeFileAtomic(certPath, Buffer.from(authority))
-  const expiresMs = Date.now() + days * DAY_MS
+  const expiresMs = await expiryOf(disk, join(directory, `${ids[0]}.pem`))
   return { isNewAuthority, revokes, authorityIds: await authorityIds(disk, certPath), expiresMs }
 }
 
