@@ -252,8 +252,6 @@ function openStoreFor(
   options: CoreOptions
 ): Promise<WritableStore> {
   const { settings, values } = config
-  const { brokerClusterName, brokerName, messageDelayLevel } = values
-  const untilRestart = { brokerClusterName, brokerName, messageDelayLevel }
   return openStore({
     platform,
     logger,
@@ -266,7 +264,7 @@ function openStoreFor(
       peers: settings.peers,
       ...raftPart(settings, follows),
       segmentBytes: settings.segmentBytes,
-      settings: () => ({ ...untilRestart, siteWitness: values.siteWitness }),
+      settings: () => config.shared,
       ...(values.raftSecret === ''
         ? {}
         : {

@@ -169,6 +169,8 @@ export interface PeerStatus {
   readonly diskBytes: number
   /** Limit of its memory share `state`, by its latest Hello; 0 if unknown. */
   readonly stateBytes: number
+  /** Its `RaftOptions.settings`, by its latest pong; '' if unknown. */
+  readonly settings: string
   /** Address from its Hello; null before that. */
   readonly brokerAddress: string | null
   /** `Capability` bits of its version, by its latest Hello; null before that. */

@@ -147,11 +147,8 @@ export interface RaftOptions {
   directory: string
   /** `mappedFileSizeCommitLog`, bytes. */
   segmentBytes: number
-  /**
-   * Returns other settings that should be the same at all members, by name. Differences are logged
-   * when two members connect.
-   */
-  settings?: () => Readonly<Record<string, string>>
+  /** Returns the text that the other members get as `PeerStatus.settings`. Called each second. */
+  settings?: () => string
   /**
    * `raftSecret`: members prove to each other that they know it. Without it anybody may connect.
    */

@@ -19,6 +19,8 @@ const RELAYS: Readonly<Record<string, RegExp>> = {
   'raft/node/effects.ts': /^`\$\{line\}/,
   // It passes on the lines of its callers.
   'platform/logging/recentWarnings.ts': /^line\b/,
+  // Each of `keyWarnings` is built with a code.
+  'broker/config/report.ts': /^warning\b/,
   // Each of `NamesrvConfig.warnings` is built with a code.
   'namesrv/nameServer.ts': /^warning$/
 }

@@ -440,6 +440,7 @@ export class FakeNode implements RaftNode {
         paused: false,
         diskBytes: 0,
         stateBytes: 0,
+        settings: '',
         brokerAddress: null,
         capabilities: null,
         problem: null,

@@ -354,6 +354,18 @@ export const conditionsCodes: LogCodes = {
       'Entries of the log are damaged or deleted, and no member has repaired them (`entriesLost`).',
     remedy: 'Start all members. If it lasts, run `mqadmin raftWriteOff`.'
   },
+  LMQ4100: {
+    level: 'warn',
+    summary: 'A setting has no effect (`settingIgnored`).',
+    remedy:
+      "The details name it. Correct or remove the line, which needs no restart, or restart the broker to apply a change. For a topic's `reserve.time`, raise the retention or lower the attribute."
+  },
+  LMQ4101: {
+    level: 'warn',
+    summary: 'Settings differ between the members of the group (`settingsDiffer`).',
+    remedy:
+      'Any member may become leader, so give all the same value, and restart one at a time. It is expected until a rolling change has reached the last member.'
+  },
   LMQ4090: {
     level: 'warn',
     summary:

@@ -232,11 +232,6 @@ export const raftCodes: LogCodes = {
     summary: 'The hard state could not record that the log is intact again.',
     remedy: 'Check `cause`. The next start may recover as after a power loss.'
   },
-  LMQ1042: {
-    level: 'error',
-    summary: 'A setting that must be equal on all members differs between two of them.',
-    remedy: 'Set the same value on all members; otherwise behavior changes with the leader.'
-  },
   LMQ1043: {
     level: 'warn',
     summary: 'A connection to the Raft port sent an invalid frame and was closed.',

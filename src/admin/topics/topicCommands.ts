@@ -55,7 +55,8 @@ export const updateTopic = command({
     const skipped: string[] = []
     yield* atEach(context, context.targets(options), async function* (brokerAddr) {
       try {
-        await context.admin.topics.put(brokerAddr, config)
+        const { remark } = await context.admin.topics.put(brokerAddr, config)
+        if (remark) context.warn(`${brokerAddr}: ${remark}`)
         yield { type: 'topic' as const, brokerAddr, ...config }
       } catch (error) {
         // The fixed list of `-o` would name the skipped group.

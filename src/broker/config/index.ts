@@ -9,6 +9,7 @@ export {
 export { reportOversized } from './memoryDefaults.ts'
 export { nearestKey } from './nearestKey.ts'
 export { followerBrokerId, freeBrokerId } from './peers.ts'
-export { reportKeys, reportWithoutEffect } from './report.ts'
+export { keyWarnings, reportKeys, reportWithoutEffect } from './report.ts'
 export { type Settings, UNROUTABLE_HOST } from './settings.ts'
+export { settingDifferences } from './shared.ts'
 export { configKeys, isClusterKey, keySpec, needsSuperUser } from './table.ts'

@@ -10,6 +10,7 @@ import { ConfigFile } from './configFile.ts'
 import { memoryDefaults } from './memoryDefaults.ts'
 import { parseConfig, specOf } from './parse.ts'
 import { compileSettings, type Settings } from './settings.ts'
+import { sharedSettings } from './shared.ts'
 import { type ConfigValues, keySpec } from './table.ts'
 
 /** Result of a change at run time. */
@@ -70,6 +71,8 @@ function valueNamed(values: ConfigValues, name: string): unknown {
 export class LiveConfig {
   readonly values: ConfigValues
   settings: Settings
+  /** Reads the entries again as the next start would; null if that is impossible. */
+  reread: (() => Promise<Iterable<readonly [string, string]>>) | null = null
   /** Unknown names in the file. */
   readonly unknown: readonly string[]
   /** Keys without effect that the file sets to a value other than the default. */
@@ -85,6 +88,10 @@ export class LiveConfig {
   readonly #platform: Platform
   /** `values`, except for changes that wait for a restart, such as port and directories. */
   readonly #inEffect: ConfigValues
+  #shared: string | null = null
+  readonly #defaults: Partial<ConfigValues>
+  /** The file as it was at the start. */
+  readonly #atStart: ParsedConfig<ConfigValues>
   readonly #listeners: ConfigListener[] = []
 
   /** `entries` is the properties file; `defaults` are the launcher's. Throws ConfigError. */
@@ -93,8 +100,10 @@ export class LiveConfig {
     defaults: Partial<ConfigValues>,
     platform: Platform
   ) {
-    const parsed = parseConfig(entries, { ...memoryDefaults(platform), ...defaults })
-    this.values = parsed.values
+    this.#defaults = { ...memoryDefaults(platform), ...defaults }
+    const parsed = parseConfig(entries, this.#defaults)
+    this.#atStart = parsed
+    this.values = { ...parsed.values }
     this.unknown = parsed.unknown
     this.withoutEffect = parsed.withoutEffect
     this.limited = parsed.limited
@@ -110,6 +119,31 @@ export class LiveConfig {
     this.values.storePathCommitLog = this.settings.logDirectory
     this.#inEffect = { ...this.values }
     this.version = { counter: 0, timestampMs: platform.clock.wallMs() }
+  }
+
+  /** The settings in effect that the members of a group compare. */
+  get shared(): string {
+    this.#shared ??= sharedSettings(this.#inEffect, this.#platform.tls)
+    return this.#shared
+  }
+
+  /**
+   * Resolves to the configuration of the next start, and its keys that were changed and are not in
+   * effect. Rejects with ConfigError if the file has become invalid.
+   */
+  async configured(): Promise<ParsedConfig<ConfigValues> & { readonly pending: string[] }> {
+    // A file may be deleted after the start, as temporary ones are.
+    const entries = await this.reread?.().catch(() => null)
+    const parsed = entries
+      ? parseConfig(entries, this.#defaults)
+      : { ...this.#atStart, values: this.values }
+    const pending = Object.entries(parsed.values).flatMap(([name, value]) => {
+      const isKnown = [this.#atStart.values, this.#inEffect].some(
+        values => valueNamed(values, name) === value
+      )
+      return !isKnown && ['now', 'start'].includes(keySpec(name)!.effect) ? name : []
+    })
+    return { ...parsed, pending }
   }
 
   /** Calls the listener after each change with the keys that are in effect now. */
@@ -169,6 +203,7 @@ export class LiveConfig {
     const live = changes.filter(([name]) => keySpec(name)?.effect === 'now')
     Object.assign(this.#inEffect, Object.fromEntries(live))
     this.settings = compileSettings(this.#inEffect, this.#platform)
+    this.#shared = null
     this.version.counter++
     this.version.timestampMs = this.#platform.clock.wallMs()
   }

@@ -13,52 +13,58 @@ const INERT = [
   'storePathAbort'
 ]
 
-/**
- * Logs at startup which keys of the file have no effect: a warning for each unknown key, which may
- * be a typo, and for each unsupported feature; one line for all others.
- */
+/** Logs at startup which keys of the file have no effect; the harmless ones share a line. */
 export function reportKeys(config: LiveConfig, logger: Logger): void {
-  for (const key of config.unknown) if (!INERT.includes(key)) warnOfUnknown(key, logger)
+  for (const warning of keyWarnings(config)) logger.warn(warning)
   const inert = config.unknown.filter(key => INERT.includes(key))
-  reportWithoutEffect([...config.withoutEffect, ...inert], logger)
-  for (const { name, text, taken } of config.limited)
-    logger.warn(`LMQ3033: ${name} = ${text} is out of range: ${taken} is used`)
-  reportContradictions(config, logger)
+  logHarmless([...config.withoutEffect, ...inert], logger)
 }
 
-/** Logs settings that belong together in RocketMQ's files but mean something else here. */
-function reportContradictions({ settings, values }: LiveConfig, logger: Logger): void {
+/**
+ * Describes the keys that do not do what their author expects: unknown ones, which may be typos,
+ * unsupported features, and settings that mean something else than in RocketMQ's files.
+ */
+export function keyWarnings(
+  config: Pick<LiveConfig, 'values' | 'unknown' | 'withoutEffect' | 'limited'>
+): string[] {
+  const { values } = config
+  const warnings = config.unknown.filter(key => !INERT.includes(key)).map(unknownText)
+  warnings.push(...config.withoutEffect.flatMap(unsupportedText))
+  for (const { name, text, taken } of config.limited)
+    warnings.push(`LMQ3033: ${name} = ${text} is out of range: ${taken} is used`)
   if (values.aclEnable && values.authenticationEnabled)
-    logger.warn(
+    warnings.push(
       'LMQ3034: aclEnable has no effect with authenticationEnabled: only users are checked'
     )
   if (values.dLegerPeers !== '' && !values.enableDLegerCommitLog)
-    logger.warn(
+    warnings.push(
       'LMQ3035: dLegerPeers has no effect without enableDLegerCommitLog=true: this broker is in no group'
     )
-  const { rootDirectory, logDirectory } = settings
-  if (!`${logDirectory}/`.startsWith(`${rootDirectory.replace(/\/+$/, '')}/`))
-    logger.warn(
-      `LMQ3036: storePathCommitLog = ${logDirectory} has no effect: the log is stored under storePathRootDir, in ${rootDirectory}/raft`
+  const { storePathRootDir: root, storePathCommitLog: log } = values
+  if (log !== '' && !`${log}/`.startsWith(`${root.replace(/\/+$/, '')}/`))
+    warnings.push(
+      `LMQ3036: storePathCommitLog = ${log} has no effect: the log is stored under storePathRootDir, in ${root}/raft`
     )
+  return warnings
 }
 
-function warnOfUnknown(key: string, logger: Logger): void {
+function unknownText(key: string): string {
   const near = nearestKey(key)
-  logger.warn(
-    `LMQ3037: Unknown key in the configuration: ${key}${near === null ? '' : `; did you mean ${near}?`}`,
-    { key }
-  )
+  return `LMQ3037: Unknown key in the configuration: ${key}${near === null ? '' : `; did you mean ${near}?`}`
+}
+
+function unsupportedText(key: string): string[] {
+  const spec = keySpec(key)
+  return spec?.effect === 'missing' ? [`LMQ3038: Not supported: ${key}. ${spec.doc}`] : []
+}
+
+function logHarmless(names: readonly string[], logger: Logger): void {
+  const keys = names.filter(key => keySpec(key)?.effect !== 'missing').join(' ')
+  if (keys !== '') logger.info('Keys without effect', { keys })
 }
 
 /** Logs keys with a value that has no effect. */
 export function reportWithoutEffect(names: readonly string[], logger: Logger): void {
-  const plain: string[] = []
-  for (const key of names) {
-    const spec = keySpec(key)
-    if (spec?.effect === 'missing')
-      logger.warn(`LMQ3038: Not supported: ${key}. ${spec.doc}`, { key, as: String(spec.default) })
-    else plain.push(key)
-  }
-  if (plain.length > 0) logger.info('Keys without effect', { keys: plain.join(' ') })
+  for (const warning of names.flatMap(unsupportedText)) logger.warn(warning)
+  logHarmless(names, logger)
 }

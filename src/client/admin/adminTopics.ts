@@ -21,20 +21,21 @@ export class TopicAdmin {
 
   /**
    * UPDATE_AND_CREATE_TOPIC (17). Missing settings have RocketMQ's defaults (16 queues, perm 6).
+   * The result's `remark` names a setting that has no effect.
    * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
    *   `TIMEOUT` if it does not respond.
    */
   async put(
     broker: string,
     settings: Partial<Responses.TopicConfig> & { topicName: string }
-  ): Promise<Responses.TopicConfig> {
+  ): Promise<Responses.TopicConfig & { remark: string | null }> {
     const config = TopicConfig.of(settings)
-    await this.#instance.caller.request(
+    const { remark } = await this.#instance.caller.request(
       broker,
       RequestCode.UPDATE_AND_CREATE_TOPIC,
       headerOf(config)
     )
-    return config
+    return { ...config, remark }
   }
 
   /**

@@ -43,21 +43,24 @@ export async function openBrokerConfig(
   environment: Environment,
   platform: Platform
 ): Promise<LiveConfig> {
-  const entries = new Map<string, string>()
-  if (configFile !== undefined) {
-    const file = parsePropertiesFile(await platform.disk.readFile(configFile))
-    // Without this, the data would be in a directory named "~" below the current one.
-    for (const [key, value] of file.entries)
-      entries.set(
-        key,
-        value.replace(HOME, () => environment.userHome)
-      )
+  const read = async (): Promise<Map<string, string>> => {
+    const entries = new Map<string, string>()
+    if (configFile !== undefined) {
+      const file = parsePropertiesFile(await platform.disk.readFile(configFile))
+      // Without this, the data would be in a directory named "~" below the current one.
+      for (const [key, value] of file.entries)
+        entries.set(
+          key,
+          value.replace(HOME, () => environment.userHome)
+        )
+    }
+    for (const [key, value] of javaEntries(environment.javaProperties)) entries.set(key, value)
+    const namesrvAddr = nameServers ?? entries.get('namesrvAddr') ?? environment.namesrvAddress
+    if (namesrvAddr !== undefined) entries.set('namesrvAddr', namesrvAddr)
+    return entries
   }
-  for (const [key, value] of javaEntries(environment.javaProperties)) entries.set(key, value)
-  const namesrvAddr = nameServers ?? entries.get('namesrvAddr') ?? environment.namesrvAddress
-  if (namesrvAddr !== undefined) entries.set('namesrvAddr', namesrvAddr)
-  return new LiveConfig(
-    entries,
+  const config = new LiveConfig(
+    await read(),
     {
       rocketmqHome: environment.rocketmqHome,
       storePathRootDir: `${environment.userHome}/store`,
@@ -65,4 +68,8 @@ export async function openBrokerConfig(
     },
     platform
   )
+  // A pipe can be read only once.
+  if (configFile !== undefined && !/^\/(dev\/(fd|stdin)|proc)\b/.test(configFile))
+    config.reread = read
+  return config
 }

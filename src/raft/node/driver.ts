@@ -8,6 +8,7 @@ import {
   type HandshakeRejection,
   type Hello,
   type HelloReply,
+  type PeerReport,
   WireRejectCode
 } from '../wire/index.ts'
 import { Applier } from './applier.ts'
@@ -326,12 +327,12 @@ export class Driver {
     return this.handshakes.hello()
   }
 
-  diskBytes(): number {
-    return this.handshakes.diskBytes
+  report(): PeerReport {
+    return this.handshakes.report()
   }
 
-  diskReported(peerId: string, diskBytes: number): void {
-    this.handshakes.recordDiskBytes(peerId, diskBytes)
+  reported(peerId: string, report: PeerReport): void {
+    this.handshakes.recordReport(peerId, report)
   }
 
   checkHello(hello: Hello): HandshakeRejection | null {

@@ -21,6 +21,7 @@ export function peerStatuses(driver: Driver, options: RaftOptions): PeerStatus[]
       paused: leading.get(id)?.result === AppendResult.diskFull,
       diskBytes: handshakes.diskBytesOf(id),
       stateBytes: handshakes.stateBytesOf(id),
+      settings: handshakes.settingsOf(id),
       brokerAddress: handshakes.addressOf(id),
       capabilities: handshakes.capabilitiesOf(id)
     }))

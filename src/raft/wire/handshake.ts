@@ -60,10 +60,8 @@ const helloTable = {
   segmentBytes: ['uint64', 20],
   /** Random id of the sender's process, because two processes may have copies of one directory. */
   processId: ['string', 21],
-  /** Time since that process opened its node. */
+  /** Time since that process opened its node. Version 0.5.0 uses field 23. */
   aliveMs: ['uint64', 22],
-  /** Lines `name=value`: broker settings that should be the same. Differences are only logged. */
-  settings: ['string', 23],
   /** Random number of the sender for this connection; '' without a secret. */
   nonce: ['string', 24],
   /** Proof that the sender knows the group's secret; '' before both nonces are known. */
@@ -99,7 +97,12 @@ const pongTable = {
   /** The sender's wall clock, ms since 1970; 0 if unknown. */
   wallMs: ['uint64', 1],
   /** As in the Hello, because a volume can be expanded while it is in use. */
-  diskBytes: ['uint64', 2]
+  diskBytes: ['uint64', 2],
+  /** `RaftOptions.settings`. Unlike a Hello, a pong is recent and goes only to members. */
+  settings: ['string', 3]
 } as const
+
+/** What a member reports about itself each second. */
+export type PeerReport = Omit<MessageOf<typeof pongTable>, 'wallMs'>
 
 export const pongCodec = codec('Pong', pongTable)

@@ -176,7 +176,7 @@ t.test('settings that behave differently here are logged at startup', async t =>
   t.strictSame(reported([['storePathCommitLog', '/data/store/commitlog']]), [
     'info Keys without effect: storePathCommitLog'
   ])
-  t.match(reported([['storePathCommitLog', '/ssd/commitlog']])[1], /^warn .*\/data\/store\/raft/)
+  t.match(reported([['storePathCommitLog', '/ssd/commitlog']])[0], /^warn .*\/data\/store\/raft/)
   const both: [string, string][] = [
     ['aclEnable', 'true'],
     ['authenticationEnabled', 'true']

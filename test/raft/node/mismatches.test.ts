@@ -30,28 +30,6 @@ t.test('a member with segments of another size is rejected, the others go on', a
   t.ok(linesOf(odd, /refuse/i) < 12 * periods, 'but not at each attempt')
 })
 
-t.test('settings that each leader needs alike are compared when members meet', async t => {
-  const common = { brokerName: 'b', messageDelayLevel: '1s', siteWitness: '' }
-  const cluster = await Cluster.of(t, 3, { settings: () => ({ ...common }) })
-  const [odd, ...others] = cluster.nodes as [TestNode, TestNode, TestNode]
-  const settings = () => ({ ...common, messageDelayLevel: '5s' })
-  await Promise.all([odd.start({ settings }), ...others.map(node => node.start())])
-  await cluster.leader()
-  for (const node of others) {
-    const sentence = `messageDelayLevel is "5s" at n0 and "1s" at ${node.id}`
-    await until(() => node.logged(sentence), sentence)
-    t.equal(linesOf(node, /messageDelayLevel/), 1)
-    t.equal(linesOf(node, /brokerName/), 0)
-  }
-  await odd.kill()
-  common.siteWitness = 'witness:9876'
-  await odd.start({ settings: () => ({ ...common, messageDelayLevel: '9s' }) })
-  for (const node of cluster.nodes) {
-    await until(() => node.logged('"9s" at n0'), `${node.id} to compare again`)
-    t.equal(linesOf(node, /siteWitness/), 0, 'a change at run time counts')
-  }
-})
-
 t.test('of two processes with one identity the younger is rejected', async t => {
   // Ports are reused, and a node of another test with this group's name would count as a copy.
   const cluster = await Cluster.of(t, 3, { group: 'copied' })

@@ -53,7 +53,6 @@ const HELLO: Hello = {
   segmentBytes: 1024 * 1024,
   processId: '',
   aliveMs: 0,
-  settings: '',
   nonce: '',
   proof: ''
 }
@@ -302,7 +301,7 @@ async function streamTo(
     {
       hello: () => HELLO,
       peerTimeoutMs: () => 60_000,
-      diskReported() {},
+      reported() {},
       streamUp: () => null,
       streamDown: () => {},
       peerGone: () => {},
@@ -375,7 +374,7 @@ t.test('a member that does not read its replies loses its connection', async t =
   const inbound = new Inbound(createRealPlatform(), silentLogger, null, {
     hello: () => HELLO,
     peerTimeoutMs: () => 600_000,
-    diskBytes: () => 0,
+    report: () => ({ diskBytes: 0, settings: '' }),
     checkHello: () => null,
     inboundDown: peerId => lost.push(peerId),
     frame: () => {},

@@ -46,7 +46,6 @@ const reply: HelloReply = {
   segmentBytes: 1_073_741_824,
   processId: '0123456789abcdef',
   aliveMs: 1_000,
-  settings: 'a=b',
   nonce: 'abc',
   proof: 'def',
   refuseCode: 3,

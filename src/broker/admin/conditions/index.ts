@@ -1,4 +1,5 @@
 export { backupAgeMs, recordBackup } from './backups.ts'
+export { reserveTimeProblem } from './configuration.ts'
 export { conditions } from './list.ts'
 export { memoryUsages } from './memory.ts'
 export { pendingUploadBytes, uploadLag } from './tieredStorage.ts'

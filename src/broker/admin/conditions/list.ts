@@ -16,6 +16,7 @@ import {
 } from './certificates.ts'
 import { clientConditions } from './clientsAtRisk.ts'
 import { clusterConditions } from './cluster.ts'
+import { configurationConditions } from './configuration.ts'
 import { limitReached } from './limits.ts'
 import { memoryConditions } from './memory.ts'
 import {
@@ -446,7 +447,8 @@ export const conditions: readonly Condition[] = [
   ...clientConditions,
   ...storageConditions,
   ...unfinishedConditions,
-  ...clusterConditions
+  ...clusterConditions,
+  ...configurationConditions
 ]
 
 /** Returns this node's status in its group, or null if it belongs to none. */

@@ -6,7 +6,9 @@ import {
   RETRY_PREFIX,
   type RemotingCommand,
   RequestCode,
+  ResponseCode,
   replyTopic,
+  response,
   responseTo,
   retainedSpace,
   SystemTopic,
@@ -31,6 +33,7 @@ import { removeDeliveryRecords } from '../../features/workers/skippedOffsets.ts'
 import { removePreSubscriptions } from '../../metadata/groups/index.ts'
 import { shownRange } from '../../metadata/offsets/index.ts'
 import { isLiteParent, queueCount } from '../../metadata/topics/index.ts'
+import { reserveTimeProblem } from '../conditions/index.ts'
 import type { AdminContext } from '../context.ts'
 import {
   changeFailed,
@@ -167,7 +170,9 @@ export const topicAdminHandlers: Handlers<AdminContext> = {
       if (rejection !== null) return rejection
       await putTopic(broker.term, topicSettingsOf(requested, broker), caller, broker)
       await broker.registration.topicsChanged([requested.topicName])
-      return success()
+      // Our mqadmin shows the remark, RocketMQ's does not.
+      const topic = broker.topics.find(requested.topicName)
+      return response(ResponseCode.SUCCESS, topic ? reserveTimeProblem(topic, broker.config) : null)
     } catch (error) {
       return changeFailed(error)
     }

@@ -14,6 +14,7 @@ import {
   type Hello,
   type HelloReply,
   OWN_CAPABILITIES,
+  type PeerReport,
   STRING_CHARS_MAX,
   WIRE_PROTOCOL,
   WireRejectCode
@@ -38,14 +39,13 @@ export class Handshakes {
   readonly #capabilities = new Map<string, number>()
   readonly #stateLimits = new Map<string, number>()
   readonly #disks = new Map<string, number>()
+  readonly #settings = new Map<string, string>()
   /** Monotonic time of the last Hello of nodes with another log, by their address for clients. */
   readonly #foreignNodes = new Map<string, number>()
   /** By uid. */
   readonly #acknowledged = new BoundedMap<string, { index: number; term: number }>(ACKNOWLEDGED_MAX)
   readonly #processId: string
   readonly #startedMs: number
-  /** Latest logged difference in each peer's settings. */
-  readonly #loggedSettings = new Map<string, string>()
 
   /** `submitHello` passes a Hello to the core and returns its rejection; null if it is accepted. */
   constructor(
@@ -79,9 +79,24 @@ export class Handshakes {
     return this.#disks.get(id) ?? 0
   }
 
-  /** Replaces the size of the disk in a member's Hello with a newer one. */
-  recordDiskBytes(id: string, diskBytes: number): void {
-    this.#disks.set(id, diskBytes)
+  /** Returns `RaftOptions.settings` of a member, by its latest pong; '' if it has reported none. */
+  settingsOf(id: string): string {
+    return this.#settings.get(id) ?? ''
+  }
+
+  /** Returns what this node reports with each pong. */
+  report(): PeerReport {
+    const settings = this.#options.settings?.() ?? ''
+    // Peers reject longer strings.
+    return {
+      diskBytes: this.diskBytes,
+      settings: settings.length > STRING_CHARS_MAX ? '' : settings
+    }
+  }
+
+  recordReport(id: string, { diskBytes, settings }: PeerReport): void {
+    if (diskBytes > 0) this.#disks.set(id, diskBytes)
+    this.#settings.set(id, settings)
   }
 
   /** Returns a member's memory for tables in bytes; 0 if it has not reported any. */
@@ -122,7 +137,6 @@ export class Handshakes {
       stateBytes: platform.memory.shares.state.limitBytes,
       processId: this.#processId,
       aliveMs: Math.floor(platform.clock.monotonicMs() - this.#startedMs),
-      settings: this.#encodeSettings(),
       acknowledged: Array.from(
         this.#acknowledged,
         ([uid, { index, term }]) => `${uid} ${index} ${term}`
@@ -178,37 +192,12 @@ export class Handshakes {
     return { code: WireRejectCode.setting, remark }
   }
 
-  #encodeSettings(): string {
-    const settings = Object.entries(this.#options.settings?.() ?? {})
-    const text = settings.map(setting => setting.join('=')).join('\n')
-    // Peers reject a Hello with longer strings.
-    return text.length > STRING_CHARS_MAX ? '' : text
-  }
-
-  /** Logs settings that differ. A difference is harmless until the leader changes. */
-  #compareSettings({ nodeId, settings }: Hello): void {
-    if (settings === '' || this.#loggedSettings.get(nodeId) === settings) return
-    this.#loggedSettings.set(nodeId, settings)
-    const { selfId, logger } = this.#options
-    const own = this.#options.settings?.() ?? {}
-    for (const line of settings.split('\n')) {
-      const at = line.indexOf('=')
-      const name = line.slice(0, at)
-      const value = line.slice(at + 1)
-      if (own[name] === undefined || own[name] === value) continue
-      logger.error(
-        `LMQ1042: ${name} is "${value}" at ${nodeId} and "${own[name]}" at ${selfId}: all members need the same value, because any of them may become leader`
-      )
-    }
-  }
-
   #remember(hello: Hello): void {
     for (const line of hello.acknowledged.split('\n')) {
       const [, uid, index, term] = /^(\S+) (\d{1,15}) (\d{1,15})$/.exec(line) ?? []
       if (uid === this.#core.hello().nodeUid)
         this.#submitHello({ kind: 'acknowledgedBefore', index: Number(index), term: Number(term) })
     }
-    this.#compareSettings(hello)
     this.#capabilities.set(hello.nodeId, hello.capabilities)
     this.#stateLimits.set(hello.nodeId, hello.stateBytes)
     this.#disks.set(hello.nodeId, hello.diskBytes)

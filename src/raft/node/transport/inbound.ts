@@ -18,6 +18,7 @@ import {
   helloCodec,
   helloReplyCodec,
   PeerFrameReader,
+  type PeerReport,
   pongCodec,
   WireError,
   WireRejectCode
@@ -43,8 +44,8 @@ const REJECTION_LOG_PERIOD_MS = 30_000
 
 export interface InboundEvents {
   hello(): Hello
-  /** Returns the size of this node's disk; 0 if unknown. */
-  diskBytes(): number
+  /** Returns the contents of a pong. */
+  report(): PeerReport
   /** Returns the time after which a silent connection is dead. */
   peerTimeoutMs(): number
   /** Returns null if the peer is accepted; its messages follow. */
@@ -190,7 +191,7 @@ export class Inbound {
             })
           } else if (frame.type === FrameType.ping) {
             const wallMs = Math.max(0, Math.floor(clock.wallMs()))
-            const pong = pongCodec.encode({ wallMs, diskBytes: this.#events.diskBytes() })
+            const pong = pongCodec.encode({ wallMs, ...this.#events.report() })
             socket.write([encodeFrameHead(FrameType.pong, pong, 0)])
             traffic.secondPassed()
             session.pingedMs = clock.wallMs()

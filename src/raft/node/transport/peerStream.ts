@@ -18,6 +18,7 @@ import {
   helloCodec,
   helloReplyCodec,
   PeerFrameReader,
+  type PeerReport,
   pongCodec,
   WireError,
   WireRejectCode
@@ -71,8 +72,8 @@ export interface PeerStreamEvents {
    * is not the expected peer.
    */
   streamUp(peerId: string, reply: HelloReply): HandshakeRejection | null
-  /** The peer has reported the current size of its disk. */
-  diskReported(peerId: string, diskBytes: number): void
+  /** The peer has reported its current disk size and settings. */
+  reported(peerId: string, report: PeerReport): void
   /** An established connection was lost. */
   streamDown(peerId: string): void
   /**
@@ -416,9 +417,9 @@ export class PeerStream {
   #onPong({ header }: Frame): void {
     const nowMs = this.#platform.clock.monotonicMs()
     if (this.#process !== null) this.#process.lastSeenMs = nowMs
-    const { wallMs, diskBytes } = pongCodec.decode(header)
+    const { wallMs, ...report } = pongCodec.decode(header)
     this.#pings.pong(wallMs, nowMs)
-    if (this.up && diskBytes > 0) this.#events.diskReported(this.#id, diskBytes)
+    if (this.up) this.#events.reported(this.#id, report)
   }
 
   #closed(socket: Socket, error: Error | null): void {
