@@ -7,7 +7,7 @@ import * as auth from './access/authCommands.ts'
 import { raftCertificates } from './access/certificateCommand.ts'
 import * as quotas from './access/quotaCommands.ts'
 import { secretsStatus } from './access/secretsCommand.ts'
-import { type Command, CommandContext } from './cli/command.ts'
+import { type Command, CommandContext, type Invocation } from './cli/command.ts'
 import { completion } from './cli/completion.ts'
 import {
   accountOf,
@@ -18,11 +18,13 @@ import {
   platformFor
 } from './cli/contexts.ts'
 import { readToolCredentials } from './cli/credentials.ts'
+import { diagnose } from './cli/diagnosis.ts'
 import { CommandError, UsageError } from './cli/errors.ts'
-import type { CommandIo, ToolCredentials } from './cli/io.ts'
+import type { CommandIo } from './cli/io.ts'
 import { NAME_SERVERS, readOptions, specsOf } from './cli/options.ts'
 import { printJson, printText, type ResultListener } from './cli/output.ts'
 import { parseArguments } from './cli/parse.ts'
+import { remediesFor } from './cli/remedies.ts'
 import { suggestionsFor } from './cli/suggestions.ts'
 import {
   EVERYDAY_HELP,
@@ -281,11 +283,12 @@ export async function runCommand(
     if (words === null) return show(helpText(command), io)
     const { format, ...common } = readOptions({ ...NAME_SERVERS, ...LEDGERMQ_OPTIONS }, words)
     if (format !== null && format !== 'json') throw new UsageError('--format can be json only')
-    // A restored backup has no context, but it has the same accounts and TLS as the destination cluster.
+    // A restored backup has no context, but it has the same accounts and TLS as the destination
+    // cluster.
     const destination = command === copyMessages ? String(words.get('destination')) : ''
     // `context` contacts no server, and saves the TLS of the environment.
     const caller = command === contextCommand ? { ...io, credentials: {} } : io
-    const { specified, credentials, platform } = await accessOf(common, destination, caller)
+    const { specified, platform, ...access } = await accessOf(common, destination, caller)
     // A command that specifies its broker needs no name server: none may be left after a disaster.
     const hasBroker = specsOf(command.options).some(o => o.short === 'b' && words.has(o.long))
     const nameServers = specified.trim() === '' && hasBroker ? LOCAL_NAME_SERVER : specified
@@ -293,7 +296,7 @@ export async function runCommand(
       { ...io, platform },
       {
         nameServers,
-        credentials,
+        ...access,
         isJson: format !== null,
         commands
       }
@@ -306,7 +309,11 @@ export async function runCommand(
     const mistake = context === null ? null : await brokerAsNameServer(error, context)
     const text = mistake ?? sentence(error)
     const omitted = context?.omissions.take().filter(each => !text.includes(each)) ?? []
-    throw new CommandError([text, ...omitted].join('; '), { cause: error })
+    const whole = [text, ...omitted].join('; ')
+    const isExplained = context === null || mistake !== null
+    throw new CommandError(isExplained ? whole : await explain(whole, error, context!), {
+      cause: error
+    })
   } finally {
     await context?.close()
   }
@@ -321,7 +328,9 @@ async function accessOf(
   { namesrvAddr, context }: { namesrvAddr: string | null; context: string | null },
   destination: string,
   io: CommandIo
-): Promise<{ specified: string; credentials: ToolCredentials; platform: Platform }> {
+): Promise<
+  { specified: string; platform: Platform } & Pick<Invocation, 'credentials' | 'context'>
+> {
   const isNamed = io.credentials === undefined && (namesrvAddr === null || context !== null)
   const named = isNamed ? await currentCluster(io, context) : null
   const specified = namesrvAddr ?? named?.nameServers ?? io.env['NAMESRV_ADDR'] ?? ''
@@ -333,6 +342,7 @@ async function accessOf(
     isInEnvironment ? named : cluster
   return {
     specified,
+    context: cluster === null ? undefined : { name: cluster.name, isNamed: named !== null },
     credentials:
       accountOf(unless(io.env['LEDGERMQ_ACCESS_KEY'] !== undefined)) ??
       (await readToolCredentials(io)),
@@ -362,6 +372,18 @@ function unknown(commands: readonly Command[], argv: readonly string[], io: Comm
   const hint = suggestions.length === 0 ? '' : ` Did you mean ${suggestions.join(', ')}?`
   io.stderr(`The sub command ${argv[0]} not exist.${hint}\n`)
   return 1
+}
+
+/**
+ * Returns the text of a failure with its cause, and with remedies unless the caller has its own.
+ */
+async function explain(failure: string, error: unknown, context: CommandContext): Promise<string> {
+  const diagnosis = await diagnose(context.platform, failure)
+  // Commands that report an outage in their own words know better what to do about it.
+  const needs = diagnosis.needs.filter(need => need !== 'server' || error instanceof ClientError)
+  if (needs.length === 0 || context.io.credentials !== undefined) return diagnosis.text
+  const remedies = remediesFor({ ...diagnosis, needs }, context.invocation)
+  return `${diagnosis.text}; next: ${remedies.join('; ')}`
 }
 
 /** Returns an explanation if the error came from a broker that was given as a name server. */

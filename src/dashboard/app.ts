@@ -5,13 +5,14 @@ import { html } from 'hono/html'
 import { HTTPException } from 'hono/http-exception'
 import { languageDetector } from 'hono/language'
 import { ITSELF } from '../client/parts.ts'
-import { KeyedMutex, type Logger, reasonOf } from '../platform/index.ts'
+import { KeyedMutex, type Logger } from '../platform/index.ts'
 import { requireViewer, serveLogin } from './access/login.ts'
 import { apiPathOf } from './access/rules.ts'
 import type { Env, Viewers } from './access/viewers.ts'
 import { ActionPages } from './actionPages.ts'
 import type { Assets } from './assets.ts'
 import { BusyError, isDenial, NotFoundError, TextError } from './errors.ts'
+import { failureText } from './failures.ts'
 import { openApiOf } from './openApi.ts'
 import type { Data } from './page.ts'
 import { ACTIONS, DOWNLOADS, MORE_DATA, PAGES } from './pages.ts'
@@ -67,7 +68,7 @@ export function appOf(options: AppOptions): Hono<Env> {
   requireViewer(app, responder, viewers)
   servePages(app, responder, viewers)
   serveActions(app, responder, runner)
-  serveErrors(app, responder, logger)
+  serveErrors(app, responder, sources, logger)
   return app
 }
 
@@ -190,7 +191,7 @@ function serveActions(app: Hono<Env>, responder: Responder, runner: Runner): voi
   }
 }
 
-function serveErrors(app: Hono<Env>, responder: Responder, logger: Logger): void {
+function serveErrors(app: Hono<Env>, responder: Responder, sources: Sources, logger: Logger): void {
   app.notFound(context =>
     responder.reject(context, 404, translator(context.get('language') ?? 'en')('Page not found'))
   )
@@ -202,14 +203,13 @@ function serveErrors(app: Hono<Env>, responder: Responder, logger: Logger): void
       if (error instanceof BusyError) return responder.reject(context, 429, reason)
       return responder.reject(context, error instanceof NotFoundError ? 404 : 409, reason)
     }
-    // RocketMQ's remarks end with a link to its FAQ.
-    const reason = reasonOf(error).split('\n')[0]!
-    logger.warn('LMQ8102: Page failed', { path: context.req.path, reason })
-    const status = isDenial(error) ? 403 : 502
-    if (responder.isApi(context)) return context.json({ error: reason }, status)
-    const title = translator(context.get('language') ?? 'en')(
-      status === 403 ? 'Permission denied' : 'Page unavailable'
-    )
+    const failure = await sources.explain(error)
+    logger.warn('LMQ8102: Page failed', { path: context.req.path, reason: failure.problem })
+    const status = isDenial(error) || failure.state === 'denied' ? 403 : 502
+    if (responder.isApi(context)) return context.json({ error: failure.problem }, status)
+    const translate = translator(context.get('language') ?? 'en')
+    const title = translate(status === 403 ? 'Permission denied' : 'Page unavailable')
+    const reason = failureText(failure, translate)
     return responder.send(context, { title, body: html`<p class="bad">${reason}</p>` }, { status })
   })
 }

@@ -3,6 +3,7 @@ import { html } from 'hono/html'
 import type { ContentfulStatusCode } from 'hono/utils/http-status'
 import { reasonOf } from '../platform/index.ts'
 import type { Env, Viewers } from './access/viewers.ts'
+import { failureText } from './failures.ts'
 import type { PageQuery, RenderedPage, View } from './page.ts'
 import { MENU } from './pages.ts'
 import type { ClusterSource, Sources } from './source.ts'
@@ -81,18 +82,31 @@ export class Responder {
 
 /** Returns the warnings shown on every page: missing data and unavailable broker groups. */
 async function noticesOf(source: ClusterSource, { translate }: View): Promise<string[]> {
+  const notice = async (name: string, error: unknown, outage: string): Promise<string> => {
+    const failure = await source.sources.explain(error)
+    if (failure.state === 'unreachable') return outage
+    return translate('The console cannot use {0}: {1}', name, failureText(failure, translate))
+  }
   try {
-    const { silent, leaderless } = await source.unhealthy()
+    const { silent, leaderless, failures } = await source.unhealthy()
     const { brokers } = await source.clusters()
     if (brokers.size === 0) return [translate('No broker is registered with the name servers.')]
+    const missing = silent.map(name =>
+      notice(
+        name,
+        failures.get(name),
+        translate('{0} does not respond, so its data is missing here.', name)
+      )
+    )
     return [
-      ...silent.map(name => translate('{0} does not respond, so its data is missing here.', name)),
+      ...(await Promise.all(missing)),
       ...leaderless.map(name =>
         translate('{0} has no leader: it accepts no messages or changes.', name)
       )
     ]
   } catch (error) {
-    return [translate('The name servers do not respond: {0}', reasonOf(error))]
+    const outage = translate('The name servers do not respond: {0}', reasonOf(error))
+    return [await notice(source.admin.nameServers.addresses.join(', '), error, outage)]
   }
 }
 

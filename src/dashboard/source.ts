@@ -1,6 +1,7 @@
 import {
   Admin,
   type BrokerData,
+  ClientError,
   type ClientOptions,
   type Clusters,
   isMissing,
@@ -10,10 +11,11 @@ import {
   type TopicConfig
 } from '../client/index.ts'
 import { type ConsoleClientOptions, ITSELF, serveOneCluster, TtlCache } from '../client/parts.ts'
-import { BoundedMap, type Clock, withUptimeTimeout } from '../platform/index.ts'
+import { BoundedMap, type Clock, reasonOf, withUptimeTimeout } from '../platform/index.ts'
 import { type DrainStatus, type OpenMessages, RequestCode } from '../protocol/index.ts'
 import type { Audit } from './audit.ts'
 import { TextError } from './errors.ts'
+import type { Failure } from './failures.ts'
 import type { TimeSeriesSource } from './history/history.ts'
 import { type LagTrend, LagTrends } from './history/lagTrends.ts'
 import { type BrokerOverview, queryOverview, withoutFigures } from './overview.ts'
@@ -48,6 +50,8 @@ export interface Sources {
   /** The entry that viewers see by default. */
   readonly default: SharedSource
   find(name: string): SharedSource | null
+  /** Resolves to why a request to any server has failed. Never rejects. */
+  explain(error: unknown): Promise<Failure>
   /** Rejects with TextError if there are too many. */
   add(nameServers: string): Promise<void>
   /** Rejects with TextError for an entry of the configuration. */
@@ -203,13 +207,18 @@ export class ClusterSource {
 
   /**
    * Returns the names of the broker groups that are missing from `locations`, and of those without
-   * a leader.
+   * a leader. `failures` has the text of the former's errors, by name.
    */
-  async unhealthy(): Promise<{ silent: string[]; leaderless: string[] }> {
+  async unhealthy(): Promise<{
+    silent: string[]
+    leaderless: string[]
+    failures: ReadonlyMap<string, string>
+  }> {
     const probed = await this.#probe()
     const names = (predicate: (probed: ProbedGroup) => boolean): string[] =>
       probed.filter(predicate).map(({ data }) => data.brokerName)
     return {
+      failures: new Map(probed.map(({ data, failure }) => [data.brokerName, failure])),
       silent: names(({ address }) => address === null),
       leaderless: names(({ data, address }) => address !== null && leaderAddress(data) === null)
     }
@@ -225,38 +234,46 @@ export class ClusterSource {
 
   async #probe(): Promise<ProbedGroup[]> {
     const { brokers } = await this.membership()
-    return Promise.all(
-      [...brokers.values()].map(async data => ({ data, address: await this.#responding(data) }))
-    )
+    return Promise.all([...brokers.values()].map(data => this.#probeGroup(data)))
   }
 
-  /** Returns the responding member with the smallest id, or null if none responds. */
-  async #responding({ addresses }: BrokerData): Promise<string | null> {
-    for (const [, address] of [...addresses].sort(([a], [b]) => a - b)) {
-      if (await this.#isResponsive(address)) return address
+  async #probeGroup(data: BrokerData): Promise<ProbedGroup> {
+    const failures = new Set<string>()
+    for (const [, address] of [...data.addresses].sort(([a], [b]) => a - b)) {
+      const failure = await this.#failureAt(address)
+      if (failure === null) return { data, address, failure: '' }
+      failures.add(failure)
     }
-    return null
+    return { data, address: null, failure: [...failures].join('; ') }
   }
 
-  async #isResponsive(address: string): Promise<boolean> {
+  /** Resolves to null if the member serves the console. */
+  async #failureAt(address: string): Promise<string | null> {
     const { silent } = this.#shared
     const probe = this.runtimeStats(address).then(
       () => {
         silent.delete(address)
-        return true
+        return null
       },
-      () => false
+      (error: unknown) => {
+        // A rejection is a response too.
+        if (error instanceof ClientError && error.code === 'REFUSED') silent.delete(address)
+        return reasonOf(error)
+      }
     )
-    if (silent.has(address)) return false
-    if (await withUptimeTimeout(this.clock, PROBE_TIMEOUT_MS, probe)) return await probe
+    const isSilent = silent.has(address)
+    if (!isSilent && (await withUptimeTimeout(this.clock, PROBE_TIMEOUT_MS, probe)))
+      return await probe
     silent.set(address, true)
-    return false
+    return `${address} did not respond within ${PROBE_TIMEOUT_MS} ms`
   }
 }
 
 interface ProbedGroup {
   readonly data: BrokerData
+  /** The responding member with the smallest id; null if none responds. */
   readonly address: string | null
+  readonly failure: string
 }
 
 interface Cached {

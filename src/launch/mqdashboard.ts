@@ -1,5 +1,5 @@
 import { Command, InvalidArgumentError } from 'commander'
-import { readToolCredentials } from '../admin/index.ts'
+import { lacksAccount, readToolCredentials } from '../admin/index.ts'
 import { parseNameServers } from '../client/index.ts'
 import { openDashboard } from '../dashboard/index.ts'
 import { limitConnectionsByAddress } from '../platform/index.ts'
@@ -76,10 +76,14 @@ await main(async () => {
     )
   const accessKey = entries.get('rocketmq.config.accessKey')
   const secretKey = entries.get('rocketmq.config.secretKey')
-  const credentials =
+  const account =
     accessKey && secretKey
       ? { accessKey, secretKey }
       : await readToolCredentials(commandIo(platform))
+  // Everybody knows the sample of conf/tools.yml, and the operator has not chosen it for the
+  // console.
+  const credentials = (accessKey && secretKey) || !lacksAccount(account) ? account : {}
+  logger.info('Account for brokers', { accessKey: credentials.accessKey ?? 'none' })
   const proxies = entries.get('rocketmq.config.proxyAddr') || undefined
   const onlyCluster = entries.get('rocketmq.config.clusterName') || undefined
   const host = options.host ?? (entries.get('server.address') || HOST)

@@ -34,7 +34,10 @@ t.test('a check reports why brokers reject it', async t => {
   const rejection = response(16, 'check signature failed.')
   server.on(RequestCode.RAFT_STATUS, () => rejection)
   server.on(RequestCode.GET_BROKER_RUNTIME_INFO, () => rejection)
-  t.equal(await check(), '3 UNKNOWN: RaftNode00 rejects this account: check signature failed.\n')
+  t.match(
+    await check(),
+    /^3 UNKNOWN: RaftNode00 rejects this account: check signature failed\.; next: .*no account/
+  )
 
   const busy = response(2, 'too many requests')
   server.on(RequestCode.RAFT_STATUS, () => busy)

@@ -103,7 +103,7 @@ t.test('a cluster that takes nothing but TLS', { ...thorough(), timeout: 480_000
   const list = ['clusterList', '-n', nameServers]
   t.match((await runProgram(t, bin('mqadmin'), list, { env })).stdout, /DefaultCluster +\S+ +0 /)
   const without = await runProgram(t, bin('mqadmin'), list)
-  t.match(without, { status: 1, stderr: /does it require TLS\?$/m })
+  t.match(without, { status: 1, stderr: / requires TLS; next: .*mqadmin context/ })
 
   const tls = { trustCertPath: file('cert.pem') }
   const admin = new Admin({ nameServers, tls })

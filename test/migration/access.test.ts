@@ -88,7 +88,10 @@ t.test('the check reports the TLS of brokers and name servers', async t => {
   t.match(text, `${master.address}: permissive, certificate CN=localhost`)
   t.match(text, /Start the new members with its tls.test.mode.enable=false/)
   t.match(text, /new name server with its tls.server.mode=enforcing.+client.auth=require/)
-  t.match(await migrate('check', strict), { status: 1, text: /is enforcing.+JAVA_OPT_EXT/ })
+  t.match(await migrate('check', strict), {
+    status: 1,
+    text: /requires TLS; next: .*mqadmin context/
+  })
   const byDefault = await migrate('check', await masterWith(t))
   t.match(byDefault.text, 'permissive, test mode')
   t.notMatch(byDefault.text, 'Clients rely')

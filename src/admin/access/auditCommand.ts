@@ -1,4 +1,3 @@
-import { reasonOf } from '../../platform/index.ts'
 import { compareText } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
@@ -23,8 +22,7 @@ export const auditTrail = command({
       try {
         events.push(...(await context.admin.auth.auditTrail(address, query)))
       } catch (error) {
-        context.warn(`${address} is missing: ${reasonOf(error)}`)
-        context.status = 1
+        context.omissions.failed(address, error)
       }
     events.reverse().sort((a, b) => compareText(a.time, b.time))
     yield* events.slice(-limit)

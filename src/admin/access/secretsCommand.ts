@@ -1,4 +1,3 @@
-import { reasonOf } from '../../platform/index.ts'
 import { command } from '../cli/command.ts'
 import { TARGET } from '../cli/options.ts'
 import { table } from '../text/format.ts'
@@ -20,8 +19,7 @@ export const secretsStatus = command({
         const status = await context.admin.auth.secretsStatus(brokerAddr)
         yield { brokerAddr, ...status, activeKeyId: status.activeKeyId || null }
       } catch (error) {
-        context.warn(`${brokerAddr} is missing: ${reasonOf(error)}`)
-        context.status = 1
+        context.omissions.failed(brokerAddr, error)
       }
   },
   head: SECRETS.head,

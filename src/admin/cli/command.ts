@@ -96,6 +96,10 @@ export interface Invocation {
   /** Addresses as for `-n`; empty if there are none. */
   readonly nameServers: string
   readonly credentials: ToolCredentials
+  /**
+   * The context in use, and whether it was selected or named, instead of found by its name servers.
+   */
+  readonly context?: { readonly name: string; readonly isNamed: boolean } | undefined
   readonly isJson: boolean
   /** All commands of the program. */
   readonly commands: readonly Command[]

@@ -1,4 +1,7 @@
-/** Named clusters of a user (`mqadmin context`), so that commands need no addresses, keys or TLS options. */
+/**
+ * Named clusters of a user (`mqadmin context`), so that commands need no addresses, keys or TLS
+ * options.
+ */
 import { dirname, resolve } from 'node:path'
 import {
   checkTls,
@@ -31,7 +34,10 @@ export interface NamedCluster {
   readonly nameServers: string
   readonly accessKey?: string | undefined
   readonly secretKey?: string | undefined
-  /** False for plaintext. Default: as in Java's options. `verifiesPeer` defaults to whether it has an authority. */
+  /**
+   * False for plaintext. Default: as in Java's options. `verifiesPeer` defaults to whether it has
+   * an authority.
+   */
   readonly tls?: Partial<TlsFiles> | false | undefined
   /**
    * Contents of the TLS files when the context was saved. The files come first, because they are
@@ -39,6 +45,9 @@ export interface NamedCluster {
    */
   readonly copies?: TlsSettings['clientPem']
 }
+
+/** A context with the name under which it was found. */
+export type FoundCluster = NamedCluster & { readonly name: string }
 
 interface Contexts {
   selected: string
@@ -70,7 +79,8 @@ async function writeContexts(io: CommandIo, contexts: Contexts, path = pathOf(io
 /**
  * Saves and selects a context, with absolute paths and copies of its TLS files. `path` defaults to
  * the user's file; another one can be handed to a colleague, for `--context PATH`.
- * @throws Error if the name is invalid, or a TLS file cannot be read or used; nothing is saved then.
+ * @throws Error if the name is invalid, or a TLS file cannot be read or used; nothing is saved
+ *   then.
  */
 export async function saveContext(
   io: CommandIo,
@@ -80,12 +90,13 @@ export async function saveContext(
 ): Promise<void> {
   if (!NAME.test(name)) throw new CommandError(`${name}: use letters, digits, _, - and .`)
   const { clusters } = await readContexts(io, path)
-  clusters[name] = await withCopies(io.platform, cluster)
+  const { nameServers, accessKey, secretKey } = cluster
+  clusters[name] = { nameServers, accessKey, secretKey, ...(await savedTls(io.platform, cluster)) }
   await writeContexts(io, { selected: name, clusters }, path)
 }
 
-async function withCopies(platform: Platform, cluster: NamedCluster): Promise<NamedCluster> {
-  if (!cluster.tls) return { ...cluster, copies: undefined }
+async function savedTls(platform: Platform, cluster: NamedCluster): Promise<Partial<NamedCluster>> {
+  if (!cluster.tls) return { tls: cluster.tls }
   const settings = (await tlsOf(platform, cluster))!
   const { ca, cert, key } = await checkTls(settings, 'client')
   // Node.js ignores what is no certificate, and then trusts nobody.
@@ -95,7 +106,7 @@ async function withCopies(platform: Platform, cluster: NamedCluster): Promise<Na
     throw new CommandError('specify both --certFile and --keyFile, or neither')
   const tls = { ...cluster.tls }
   for (const [, file] of TLS_FILES) tls[file] &&= resolve(tls[file])
-  return { ...cluster, tls, copies: { ca, cert, key } as NamedCluster['copies'] }
+  return { tls, copies: { ca, cert, key } as NamedCluster['copies'] }
 }
 
 /** Returns the TLS settings of a context; undefined if it has none. */
@@ -131,7 +142,7 @@ export async function platformFor(
 export async function currentCluster(
   io: CommandIo,
   named: string | null
-): Promise<NamedCluster | null> {
+): Promise<FoundCluster | null> {
   const name = named ?? io.env['LEDGERMQ_CONTEXT'] ?? ''
   if (name === '' && (io.env['NAMESRV_ADDR'] ?? '').trim() !== '') return null
   const isFile = name.includes('/')
@@ -139,7 +150,7 @@ export async function currentCluster(
   const cluster = clusters[name === '' || isFile ? selected : name] ?? null
   if (name !== '' && cluster === null)
     throw new CommandError(`there is no context ${name}: mqadmin context lists them`)
-  return cluster
+  return cluster && { ...cluster, name: name || selected }
 }
 
 /**
@@ -149,14 +160,14 @@ export async function currentCluster(
 export async function clusterWith(
   io: CommandIo,
   nameServers: string
-): Promise<NamedCluster | null> {
+): Promise<FoundCluster | null> {
   const split = (list: string): string[] => list.split(/[;,]/).map(address => address.trim())
   const addresses = split(nameServers).filter(address => address !== '')
   const { selected, clusters } = await readContexts(io)
-  const matches = [clusters[selected], ...Object.values(clusters)].filter(cluster =>
-    split(cluster?.nameServers ?? '').some(address => addresses.includes(address))
-  )
-  return matches.find(cluster => cluster!.accessKey !== undefined) ?? matches[0] ?? null
+  const matches = [selected, ...Object.keys(clusters)]
+    .map(name => ({ nameServers: '', ...clusters[name], name }))
+    .filter(cluster => split(cluster.nameServers).some(address => addresses.includes(address)))
+  return matches.find(cluster => cluster.accessKey !== undefined) ?? matches[0] ?? null
 }
 
 /** Returns the account of a context; null if it has none. */

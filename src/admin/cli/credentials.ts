@@ -26,6 +26,11 @@ export async function readToolCredentials(
   }
 }
 
+/** Returns whether there is no account, or only the one with which conf/tools.yml is shipped. */
+export function lacksAccount({ accessKey, secretKey }: ToolCredentials): boolean {
+  return accessKey === undefined || (accessKey === 'rocketmq2' && secretKey === '12345678')
+}
+
 /** Returns null if one of the two is missing. */
 function keysOf(access: unknown, secret: unknown): ToolCredentials | null {
   const [accessKey, secretKey] = [String(access ?? '').trim(), String(secret ?? '').trim()]

@@ -7,10 +7,12 @@ import {
   isRejection,
   type RaftStatus
 } from '../../client/index.ts'
-import { isConnectionReset, pause, reasonOf } from '../../platform/index.ts'
+import { pause, reasonOf } from '../../platform/index.ts'
 import { isReadOnly, isSlave, ResponseCode } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
+import { diagnose, isDenied } from '../cli/diagnosis.ts'
 import { flag, value } from '../cli/options.ts'
+import { remediesFor } from '../cli/remedies.ts'
 import { pendingText } from '../drain/pending.ts'
 import { differingSettings } from './differingSettings.ts'
 import {
@@ -85,6 +87,21 @@ function nextStep({ text, next }: Finding): string[] {
   return code === undefined ? [] : [`mqadmin explainCode ${code}`]
 }
 
+/**
+ * Corrects a finding about failed requests if servers are untrusted or deny the account. That says
+ * nothing about their health, unless a certificate has expired, which stops all clients.
+ */
+async function diagnosed(context: CommandContext, finding: Finding): Promise<Finding> {
+  const diagnosis = await diagnose(context.platform, finding.text)
+  const { kind, text } = diagnosis
+  const needs = diagnosis.needs.filter(need => need !== 'server')
+  if (needs.length === 0) return finding
+  const remedies = remediesFor({ ...diagnosis, needs }, context.invocation)
+  if (kind === 'unreachable' && finding.next !== undefined) remedies.unshift(finding.next)
+  const isUnknown = finding.level === 2 && kind !== 'unreachable' && !needs.includes('renewal')
+  return { level: isUnknown ? UNKNOWN : finding.level, text, next: remedies.join('; ') }
+}
+
 /** Broker groups by name, for each name server that responds, keyed by its address. */
 type Listings = ReadonlyMap<string, ReadonlyMap<string, BrokerData>>
 
@@ -146,6 +163,7 @@ async function queryNameServers(
 ): Promise<Listings> {
   const { nameServers } = context.admin
   const listings = new Map<string, ReadonlyMap<string, BrokerData>>()
+  const reasons: string[] = []
   let unknown: unknown = null
   await Promise.all(
     nameServers.addresses.map(async address => {
@@ -154,26 +172,18 @@ async function queryNameServers(
         const groups = all.filter(group => cluster === null || group.cluster === cluster)
         listings.set(address, new Map(groups.map(group => [group.brokerName, group])))
       } catch (error) {
-        if (error instanceof ClientError && error.retryable)
-          findings.push({
-            level: 1,
-            text: `the name server ${reasonOf(error)}`,
-            next: START_NAME_SERVER
-          })
+        if (error instanceof ClientError && error.retryable) reasons.push(reasonOf(error))
         else unknown = error
       }
     })
   )
   if (listings.size === 0 && unknown !== null) throw unknown
-  if (listings.size === 0) {
-    const reasons = findings.splice(0).map(({ text }) => text.replace('the name server ', ''))
-    const hint = reasons.every(isConnectionReset) ? ': does it require TLS?' : ''
-    findings.push({
-      level: 2,
-      text: `no name server is reachable: ${reasons.join('; ')}${hint}`,
-      next: START_NAME_SERVER
-    })
-  }
+  const failures: Finding[] =
+    listings.size === 0
+      ? [{ level: 2, text: `no name server is reachable: ${reasons.join('; ')}` }]
+      : reasons.map(reason => ({ level: 1, text: `the name server ${reason}` }))
+  for (const failure of failures)
+    findings.push(await diagnosed(context, { ...failure, next: START_NAME_SERVER }))
   return listings
 }
 
@@ -190,6 +200,7 @@ async function checkGroup(
   } catch (error) {
     if (!(error instanceof NoStatusError)) throw error
     return evaluateWithoutStatus(
+      context,
       group,
       error,
       await checkBrokers(context, group.addresses.values())
@@ -286,19 +297,21 @@ async function findNonMembers(
 }
 
 /** Evaluates a group in which no broker reports a Raft status. */
-function evaluateWithoutStatus(
+async function evaluateWithoutStatus(
+  context: CommandContext,
   { brokerName, addresses }: BrokerData,
   { failures, message }: NoStatusError,
   findings: readonly Finding[]
-): Finding[] {
+): Promise<Finding[]> {
   const reasons = [...failures.values()]
-  if (reasons.every(reason => isRejection(reason, ResponseCode.NO_PERMISSION))) {
+  if (reasons.every(reason => isDenied(reasonOf(reason)))) {
     const text = `${brokerName} rejects this account: ${reasonOf(reasons[0])}`
-    return [{ level: UNKNOWN, text }]
+    return [await diagnosed(context, { level: UNKNOWN, text })]
   }
   const isRocketmq = (reason: unknown): boolean =>
     isRejection(reason, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
-  if (!reasons.some(isRocketmq)) return [{ level: 2, text: message, next: START_MEMBERS }]
+  if (!reasons.some(isRocketmq))
+    return [await diagnosed(context, { level: 2, text: message, next: START_MEMBERS })]
   if (!isRocketmq(failures.get(addresses.get(0) ?? '')))
     return [...findings, { level: 2, text: `${brokerName} (RocketMQ) has no master` }]
   if (findings.some(({ level }) => level > 0)) return [...findings]
@@ -325,7 +338,7 @@ async function checkBroker(context: CommandContext, address: string): Promise<Fi
   } catch (error) {
     const reason = reasonOf(error)
     const text = reason.includes(address) ? reason : `${address} rejected the request: ${reason}`
-    return [{ level: 1, text }]
+    return [await diagnosed(context, { level: 1, text })]
   }
   const findings: Finding[] = []
   for (const [key, text] of info) {

@@ -1,7 +1,8 @@
 /** Commands that measure sends: to a topic's queues, to one broker group, or to all repeatedly. */
 import type { Producer } from '../../client/index.ts'
-import { pause } from '../../platform/index.ts'
+import { pause, reasonOf } from '../../platform/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
+import { diagnose } from '../cli/diagnosis.ts'
 import { CommandError } from '../cli/errors.ts'
 import { boolean, integer, required, value } from '../cli/options.ts'
 import { format, table, timeText } from '../text/format.ts'
@@ -131,11 +132,12 @@ export const clusterRT = command({
 })
 
 async function measure(
-  { platform: { clock } }: CommandContext,
+  { platform }: CommandContext,
   producer: Producer,
   brokerName: string,
   { amount, size }: { amount: number; size: number }
 ) {
+  const { clock } = platform
   const body = Buffer.alloc(size, 'a')
   let failed = 0
   let totalMs = 0
@@ -143,8 +145,11 @@ async function measure(
     const startedMs = clock.monotonicMs()
     try {
       await producer.send({ topic: brokerName, body })
-    } catch {
+    } catch (error) {
       failed += 1
+      // The row would show a healthy broker as one that fails.
+      const { kind } = i === 0 ? await diagnose(platform, reasonOf(error)) : { kind: null }
+      if (kind === 'untrusted' || kind === 'denied') throw error
     }
     // The first send includes the time to connect.
     if (i > 0) totalMs += clock.monotonicMs() - startedMs

@@ -2,7 +2,7 @@
  * Commands for failover and failback of broker groups between sites
  * (docs/operating/second-site.md).
  */
-import { type BrokerData, isRejection, type RaftStatus } from '../../client/index.ts'
+import { type BrokerData, ClientError, isRejection, type RaftStatus } from '../../client/index.ts'
 import { pause, reasonOf } from '../../platform/index.ts'
 import {
   isSlave,
@@ -15,6 +15,7 @@ import {
   TRANSIENT_REJECTIONS
 } from '../../protocol/index.ts'
 import { type CommandContext, command, type Emit, emitted } from '../cli/command.ts'
+import { diagnose, isDenied } from '../cli/diagnosis.ts'
 import { CommandError, UsageError } from '../cli/errors.ts'
 import { flag, oneOf, type Values, value } from '../cli/options.ts'
 import { timeOrNull } from '../text/values.ts'
@@ -145,7 +146,10 @@ async function withRetries<T>(context: CommandContext, request: () => Promise<T>
     } catch (error) {
       if (isRejection(error, ResponseCode.NO_PERMISSION)) throw error
       if (platform.clock.monotonicMs() > endMs) throw error
-      if (isFirst) context.warn(`Waiting for up to a minute: ${reasonOf(error)}`)
+      if (isFirst) {
+        const { text } = await diagnose(platform, reasonOf(error))
+        context.warn(`Waiting for up to a minute: ${text}`)
+      }
     }
     await pause(platform.clock, CATCH_UP_POLL_MS)
   }
@@ -161,9 +165,10 @@ function addressIn({ admin }: CommandContext, group: BrokerData, id: string): Pr
     return members.findLast(member => member.id === id && member.brokerAddr !== '')!.brokerAddr
   })
   return Promise.any(queries).catch(({ errors }: AggregateError) => {
-    const isDenied = (error: unknown): boolean => isRejection(error, ResponseCode.NO_PERMISSION)
-    if (errors.length > 0 && errors.every(isDenied)) throw errors[0]
-    throw new CommandError(`no responding broker knows a member ${id}: start it, see raftStatus`)
+    const reasons = errors.filter(error => error instanceof ClientError).map(reasonOf)
+    if (errors.length > 0 && reasons.filter(isDenied).length === errors.length) throw errors[0]
+    const advice = `no responding broker knows a member ${id}: start it, see raftStatus`
+    throw new CommandError([advice, ...reasons].join('; '))
   })
 }
 

@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { availableUpgrade, catchUpText, hasNoSpareVoter } from '../../admin/index.ts'
 import { type BrokerData, ClientError, compareText, type RaftStatus } from '../../client/index.ts'
-import { reasonOf } from '../../platform/index.ts'
+import { FAILED_STATES, failureResponse } from '../failures.ts'
 import type { ClusterSource } from '../source.ts'
 import { drainResponse, loadDrain } from './drain.ts'
 import { loadProxies, proxyRow } from './proxies.ts'
@@ -30,9 +30,9 @@ const statsSchema = z.object({
 })
 type BrokerStats = z.output<typeof statsSchema>
 
-const MEMBER_STATES = ['up', 'catching up', 'impaired', 'unregistered', 'unreachable'] as const
+const MEMBER_STATES = ['up', 'catching up', 'impaired', 'unregistered', ...FAILED_STATES] as const
 
-const member = z.object({
+const member = failureResponse.extend({
   address: z.string().describe('host:port'),
   brokerId: z.int().nullable().describe('null if it is not in the routes: no client finds it'),
   nodeId: z.string().nullable().describe('its dLegerSelfId'),
@@ -42,9 +42,8 @@ const member = z.object({
   state: z
     .enum(MEMBER_STATES)
     .describe(
-      'catching up: cannot take part in commits yet. impaired: responds, but does not participate fully. unregistered: no client finds it'
-    ),
-  problem: z.string().describe('reason or progress, if it is known; else empty')
+      'catching up: cannot take part in commits yet. impaired: responds, but does not participate fully. unregistered: no client finds it. untrusted: TLS fails. denied: it rejects the account of the console'
+    )
 })
 /** A broker of a group. Unknown values are null. */
 export type Member = z.output<typeof member>
@@ -124,7 +123,8 @@ async function groupOf(
 /** Corrects the state of a member that responds, but that the leader cannot count for commits. */
 function withProgress(member: Member, known: RaftStatus | null): Member {
   const reported = known?.members.find(({ id, connected }) => id === member.nodeId && connected)
-  if (reported?.catchUpPercent === undefined || member.state === 'unreachable') return member
+  if (reported?.catchUpPercent === undefined || FAILED_STATES.some(state => state === member.state))
+    return member
   const problem = [member.problem, catchUpText(reported)].filter(Boolean).join('; ')
   return { ...member, state: 'catching up', problem }
 }
@@ -150,7 +150,8 @@ function missing(queried: readonly QueriedMember[], known: RaftStatus | null): M
         behind: known?.role === 'leader' ? lagEntries : null,
         stats: null,
         state: connected ? 'unregistered' : 'unreachable',
-        problem: ''
+        problem: '',
+        remedy: ''
       })
     )
 }
@@ -173,10 +174,13 @@ async function queryMember(
     const problem = raft?.trouble ?? ''
     const state = problem === '' ? 'up' : 'impaired'
     const { selfId: nodeId = null, role = null } = raft ?? {}
-    return { ...unknown, nodeId, role, stats: statsOf(info), state, problem, raft }
+    return { ...unknown, nodeId, role, stats: statsOf(info), state, problem, remedy: '', raft }
   } catch (error) {
     const nothing = { nodeId: null, role: null, stats: null, raft: null }
-    return { ...unknown, ...nothing, state: 'unreachable', problem: reasonOf(error) }
+    const failure = await source.sources.explain(error)
+    const hasResponded = error instanceof ClientError && error.code === 'REFUSED'
+    const state = hasResponded && failure.state === 'unreachable' ? 'impaired' : failure.state
+    return { ...unknown, ...nothing, ...failure, state }
   }
 }
 

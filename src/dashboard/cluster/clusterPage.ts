@@ -1,4 +1,5 @@
 import { html } from 'hono/html'
+import { failureText, stateCell } from '../failures.ts'
 import { type Html, page, type View } from '../page.ts'
 import { isText } from '../texts/texts.ts'
 import {
@@ -55,8 +56,8 @@ function outages({ groups, proxies }: Cluster, { translate }: View): string[] {
         texts.push(translate('{0} of {1} is {2}.', nodeId ?? address, name, translate(state)))
     if (hasNoSpareVoter) texts.push(translate('{0} stops if one more voter is lost.', name))
   }
-  for (const { address, problem } of proxies)
-    if (problem !== '') texts.push(translate('The proxy {0} is unreachable.', address))
+  for (const { address, state } of proxies)
+    if (state !== 'up') texts.push(translate('The proxy {0} is {1}.', address, translate(state)))
   return texts
 }
 
@@ -133,13 +134,7 @@ ${table(
   view,
   [
     { title: 'Address', of: ({ address }) => address },
-    {
-      title: 'State',
-      of: ({ problem }) =>
-        problem === ''
-          ? html`<strong class="good">${translate('up')}</strong>`
-          : html`<strong class="bad">${translate('unreachable')}</strong><small>${problem}</small>`
-    },
+    { title: 'State', of: proxy => stateCell(proxy, translate) },
     { title: 'Response time, ms', of: ({ answerMs }) => number(answerMs), isNumber: true }
   ],
   proxies,
@@ -175,7 +170,7 @@ function memberLinks({ nodeId, role, state }: Member, { name }: BrokerGroup, vie
   return html`${mayLead ? actionLink(view, 'transferLeadership', 'Make leader', member) : ''}${actionLink(view, 'removeMember', 'Remove', member)}`
 }
 
-function state({ state, role, problem }: Member, { translate }: View): Html {
+function state({ state, role, problem, remedy }: Member, { translate }: View): Html {
   const kind = state === 'up' ? 'good' : 'bad'
-  return html`<span class="whole"><strong class="${kind}">${translate(state)}</strong>${role === null ? '' : html`, ${isText(role) ? translate(role) : role}`}</span>${problem === '' ? '' : html`<small>${problem}</small>`}`
+  return html`<span class="whole"><strong class="${kind}">${translate(state)}</strong>${role === null ? '' : html`, ${isText(role) ? translate(role) : role}`}</span>${problem === '' ? '' : html`<small>${failureText({ problem, remedy }, translate)}</small>`}`
 }

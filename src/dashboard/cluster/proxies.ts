@@ -1,13 +1,12 @@
 import { z } from 'zod'
 import { ClientError } from '../../client/index.ts'
-import { reasonOf } from '../../platform/index.ts'
 import { RequestCode } from '../../protocol/index.ts'
+import { failureResponse, NO_FAILURE } from '../failures.ts'
 import type { ClusterSource } from '../source.ts'
 
-export const proxyRow = z.object({
+export const proxyRow = failureResponse.extend({
   address: z.string().describe("host:port of the proxy's port for remoting clients"),
-  answerMs: z.number().nullable().describe('response time; null if it did not respond'),
-  problem: z.string().describe('reason why it did not respond; else empty')
+  answerMs: z.number().nullable().describe('response time; null if it did not respond')
 })
 export type ProxyRow = z.output<typeof proxyRow>
 
@@ -16,14 +15,17 @@ export function loadProxies(source: ClusterSource): Promise<ProxyRow[]> {
   return Promise.all(source.proxies.map(address => probeProxy(source, address)))
 }
 
-async function probeProxy({ admin, clock }: ClusterSource, address: string): Promise<ProxyRow> {
+async function probeProxy(
+  { admin, clock, sources }: ClusterSource,
+  address: string
+): Promise<ProxyRow> {
   const startMs = clock.monotonicMs()
   try {
     await admin.caller.request(address, RequestCode.GET_BROKER_CLUSTER_INFO)
   } catch (error) {
     // RocketMQ proxies reject this request, which still shows that they are up.
     const isRejection = error instanceof ClientError && error.code === 'REFUSED'
-    if (!isRejection) return { address, answerMs: null, problem: reasonOf(error) }
+    if (!isRejection) return { address, answerMs: null, ...(await sources.explain(error)) }
   }
-  return { address, answerMs: clock.monotonicMs() - startMs, problem: '' }
+  return { address, answerMs: clock.monotonicMs() - startMs, ...NO_FAILURE }
 }

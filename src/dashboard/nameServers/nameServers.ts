@@ -1,17 +1,16 @@
 import { html } from 'hono/html'
 import { z } from 'zod'
-import { reasonOf } from '../../platform/index.ts'
 import { compareText } from '../../protocol/index.ts'
 import { type Action, action, labelled, nameField } from '../action.ts'
+import { failureResponse, NO_FAILURE, stateCell } from '../failures.ts'
 import { page, type View } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 import { actionLink, definitionList, table } from '../views/html.ts'
 import { nameOf } from './sources.ts'
 
-const row = z.object({
+const row = failureResponse.extend({
   nameServers: z.string().describe('their addresses, host:port;host:port'),
   clusters: z.array(z.string()).describe('names of the clusters that they know'),
-  problem: z.string().describe('reason why they do not respond; else empty'),
   isShown: z.boolean().describe('whether this response comes from them'),
   isDefault: z.boolean().describe('whether viewers see them by default'),
   isAdded: z.boolean().describe('whether they can be removed')
@@ -69,8 +68,8 @@ async function rowOf(source: ClusterSource, nameServers: string): Promise<Row> {
   const { sources } = source
   const its = sources.find(nameServers) ?? source
   const known = await its.clusters().then(
-    ({ clusters }) => ({ clusters: [...clusters.keys()].sort(compareText), problem: '' }),
-    (error: unknown) => ({ clusters: [], problem: reasonOf(error) })
+    ({ clusters }) => ({ clusters: [...clusters.keys()].sort(compareText), ...NO_FAILURE }),
+    async (error: unknown) => ({ clusters: [], ...(await sources.explain(error)) })
   )
   return {
     nameServers,
@@ -81,12 +80,12 @@ async function rowOf(source: ClusterSource, nameServers: string): Promise<Row> {
   }
 }
 
-function state({ problem, isShown, isDefault }: Row, { translate }: View): ReturnType<typeof html> {
+function state(row: Row, { translate }: View): ReturnType<typeof html> {
   const marks = [
-    isShown ? translate('shown now') : '',
-    isDefault ? translate('default') : ''
+    row.isShown ? translate('shown now') : '',
+    row.isDefault ? translate('default') : ''
   ].filter(Boolean)
-  return html`${problem === '' ? html`<strong class="good">${translate('up')}</strong>` : html`<strong class="bad">${translate('unreachable')}</strong><small>${problem}</small>`} ${marks.join(', ')}`
+  return html`${stateCell(row, translate)} ${marks.join(', ')}`
 }
 
 function links(

@@ -1,8 +1,11 @@
 import { z } from 'zod'
+import { diagnose } from '../../admin/index.ts'
 import { type ClientOptions, parseNameServers } from '../../client/index.ts'
-import { type Logger, Mutex, type Platform } from '../../platform/index.ts'
+import { TtlCache } from '../../client/parts.ts'
+import { type Logger, Mutex, type Platform, reasonOf } from '../../platform/index.ts'
 import type { Audit } from '../audit.ts'
 import { NotFoundError, TextError } from '../errors.ts'
+import { type Failure, failureOf } from '../failures.ts'
 import { History } from '../history/history.ts'
 import { Prometheus } from '../history/prometheus.ts'
 import { Sampler } from '../history/sampler.ts'
@@ -11,6 +14,8 @@ import type { Schemas } from '../schemas/schemas.ts'
 import { ClusterSource, type Sources } from '../source.ts'
 import type { TlsSwitch } from './tlsSwitch.ts'
 
+/** Time for which the cause of a failure is kept, ms: finding it takes several connections. */
+const DIAGNOSIS_MS = 10_000
 /** Maximum number of entries. Each needs a client and chart samples. */
 const ENTRIES_MAX = 50
 
@@ -46,11 +51,15 @@ export class KnownSources implements Sources {
   readonly #entries = new Map<string, Entry>()
   readonly #added = new Set<string>()
   readonly #changes = new Mutex()
+  readonly #failures: TtlCache<Failure>
   #first = ''
 
   private constructor(options: SourcesOptions) {
-    const { platform, directory } = options
+    const { platform, directory, tls } = options
     this.#options = options
+    this.#failures = new TtlCache(platform.clock, DIAGNOSIS_MS, async text =>
+      failureOf(await diagnose({ ...platform, tls: tls.settings }, text))
+    )
     this.#file = new JsonFile(
       platform.disk,
       `${directory}/name-servers.json`,
@@ -69,6 +78,11 @@ export class KnownSources implements Sources {
       if (!configured.includes(name)) sources.#added.add(name)
     }
     return sources
+  }
+
+  explain(error: unknown): Promise<Failure> {
+    // RocketMQ's remarks end with a link to its FAQ.
+    return this.#failures.get(reasonOf(error).split('\n')[0]!)
   }
 
   get names(): readonly string[] {
@@ -126,6 +140,7 @@ export class KnownSources implements Sources {
 
   async useTls(usesTls: boolean): Promise<void> {
     this.#options.tls.isOn = usesTls
+    this.#failures.clear()
     await Promise.all(Array.from(this.#entries.values(), ({ source }) => source.reconnect()))
   }
 

@@ -4,11 +4,16 @@ import { type Network, type TlsSettings, withClientTls } from '../../platform/in
 export class TlsSwitch {
   isOn: boolean
   readonly network: Network
+  /** One object for each choice, because the network caches certificates by settings object. */
+  readonly #choices: readonly TlsSettings[]
 
   constructor(network: Network, settings: TlsSettings) {
     this.isOn = settings.connects
-    // Use one object per choice, because the network caches certificates by settings object.
-    const [on, off] = [true, false].map(connects => ({ ...settings, connects }))
-    this.network = withClientTls(network, () => (this.isOn ? on : off)!)
+    this.#choices = [false, true].map(connects => ({ ...settings, connects }))
+    this.network = withClientTls(network, () => this.settings)
+  }
+
+  get settings(): TlsSettings {
+    return this.#choices[Number(this.isOn)]!
   }
 }

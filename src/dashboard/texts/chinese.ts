@@ -1,3 +1,4 @@
+import { CHINESE_FAILURES } from './chineseFailures.ts'
 import { CHINESE_JOBS } from './chineseJobs.ts'
 import { CHINESE_KEYS } from './chineseKeys.ts'
 import { CHINESE_LISTS } from './chineseLists.ts'
@@ -84,7 +85,6 @@ export const CHINESE = {
   up: '正常',
   impaired: '异常',
   unregistered: '未注册',
-  unreachable: '无法连接',
   leader: 'Leader',
   follower: 'Follower',
   candidate: 'Candidate',
@@ -482,6 +482,7 @@ export const CHINESE = {
   'Without a selection, all that were found are exported.': '未选择时，导出所有查询到的消息。',
   '{0} receives {1} dead letters again, with a fresh retry count. Other groups do not.':
     '将向消费组 {0} 重新投递 {1} 条死信消息，并重新计算重试次数；其他消费组不受影响。',
+  ...CHINESE_FAILURES,
   ...CHINESE_JOBS,
   ...CHINESE_KEYS,
   ...CHINESE_LISTS,

@@ -68,7 +68,7 @@ export const CHINESE_JOBS = {
   '{0} has no leader.': '{0} 没有 Leader。',
   '{0} of {1} is {2}.': '{1} 的 {0}：{2}。',
   '{0} stops if one more voter is lost.': '再有一个投票成员故障，{0} 就会停止服务。',
-  'The proxy {0} is unreachable.': 'Proxy {0} 无法访问。',
+  'The proxy {0} is {1}.': 'Proxy {0} {1}。',
   'Dead letters, keys, lag and conditions could not all be checked.':
     '未能检查全部死信、消息组、堆积和告警状态。',
   'Nothing: no dead letters, stuck keys, growing lag or conditions.':

@@ -4,6 +4,7 @@ import {
   type CommandContext,
   CommandError,
   command,
+  diagnose,
   flag,
   integer,
   oneOf,
@@ -272,9 +273,12 @@ async function reasonToSkip(
   const responses = await Promise.allSettled(nameServers.map(at => admin.nameServers.clusters(at)))
   await admin.close()
   const known = responses.filter(response => response.status === 'fulfilled')
+  const reasons = responses.flatMap(each =>
+    each.status === 'rejected' ? reasonOf(each.reason) : []
+  )
   if (known.length === 0)
     throw new CommandError(
-      `no name server is reachable (${nameServers.join(', ')}), so ${brokerName} may be running: try again`
+      `no name server is reachable (${reasons.join('; ')}), so ${brokerName} may be running: try again`
     )
   const own = hostText({ address: publicHost, port: listenPort })
   const other = known
@@ -304,8 +308,17 @@ async function assertGroupNotRunning(
     })
     return leader
   }
-  const leader = await Promise.any(nameServers.map(runningLeader)).catch(() => null)
+  let failure = ''
+  const leader = await Promise.any(nameServers.map(runningLeader)).catch(
+    ({ errors }: AggregateError) => {
+      failure = errors.map(reasonOf).join('; ')
+      return null
+    }
+  )
   await admin.close()
+  const { kind } = await diagnose(platform, failure)
+  if (kind === 'untrusted' || kind === 'denied')
+    throw new CommandError(`${brokerName} may be running (${failure}). To restore anyway, add -f`)
   if (leader !== null)
     throw new CommandError(
       `${brokerName} is running at ${leader}, and the restored broker would be a second log under its name. Stop that group, or set another brokerName or namesrvAddr. To restore now and start later, add -f`

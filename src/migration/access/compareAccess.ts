@@ -9,10 +9,11 @@ import {
   TLS_DEFAULTS
 } from '../../platform/index.ts'
 import { compareText } from '../../protocol/index.ts'
+import { probeOwnTls, probeTls, type TlsProfile } from '../../remoting/index.ts'
 import { hasPlainAcl, type PlainAccount, readPlainAcl } from '../live/accounts.ts'
 import type { RemoteBroker } from '../live/remoteBroker.ts'
 import type { Findings } from '../verify/findings.ts'
-import { certificateText, probeTls, rejectsOwnTls, type TlsProfile } from './tlsProbe.ts'
+import { certificateText } from './tlsTexts.ts'
 
 /** The keys of an account in `plain_acl.yml` that grant access. */
 const GRANTS = [
@@ -35,11 +36,11 @@ export async function compareAccess(
   const differ = (text: string): void => findings.differ('access', 'TLS', text)
   // The group first registers when it has replaced the master.
   const { nameServers } = config.settings
-  const [source, rejections] = await Promise.all([
+  const [source, attempts] = await Promise.all([
     sourceSide(platform, master),
-    Promise.all(nameServers.map(address => rejectsOwnTls(platform, address)))
+    Promise.all(nameServers.map(address => probeOwnTls(platform, address).catch(() => null)))
   ])
-  for (const address of nameServers.filter((_, at) => rejections[at]))
+  for (const address of nameServers.filter((_, at) => attempts[at]?.isServed === false))
     differ(`the name server ${address} needs another tls.enable or tls.client.* in the new group`)
   try {
     const own = await ownSide(platform)

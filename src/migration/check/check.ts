@@ -3,7 +3,8 @@ import { LiveConfig } from '../../broker/index.ts'
 import { type Platform, reasonOf } from '../../platform/index.ts'
 import { type Credentials, writePropertiesFile } from '../../protocol/index.ts'
 import type { RemotingClient } from '../../remoting/index.ts'
-import { probeTls, profileText, rejectsOwnTls, tlsOptions } from '../access/tlsProbe.ts'
+import { probeTls } from '../../remoting/index.ts'
+import { profileText, tlsOptions } from '../access/tlsTexts.ts'
 import { SPACE_FACTOR } from '../files/importStore.ts'
 import { USERS_FILE, usersFile } from '../files/savedUsers.ts'
 import { SourceError } from '../files/sourceLog.ts'
@@ -94,15 +95,7 @@ export async function checkMigration(
   options: CheckOptions
 ): Promise<{ report: CheckReport; files: Map<string, string> }> {
   const { client, platform, members } = options
-  const brokers = await findOldBrokers(options.addresses, client, options.credentials).catch(
-    async (error: unknown) => {
-      const [address = ''] = options.addresses
-      if (!(await rejectsOwnTls(platform, address))) throw error
-      throw new Error(
-        `${reasonOf(error)}. The TLS of ${address} is ${profileText(await probeTls(platform, address))}: put the -Dtls.* options of its clients in JAVA_OPT_EXT (${TLS_PAGE})`
-      )
-    }
-  )
+  const brokers = await findOldBrokers(options.addresses, client, options.credentials)
   const master = brokers.find(({ isMaster }) => isMaster) ?? brokers[0]!
   const { remote, settings } = master
   const isController = hasController(settings)

@@ -2,6 +2,6 @@
 const CODES = /SSL|TLS|CERT|SIGNATURE|ISSUER|INVALID_CA/
 
 /** Returns whether a connection failed because of TLS, in which case retrying does not help. */
-export function isTlsError(error: Error | null): boolean {
+export function isTlsError(error: Error | { code: string } | null): boolean {
   return CODES.test((error as NodeJS.ErrnoException | null)?.code ?? '')
 }

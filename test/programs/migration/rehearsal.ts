@@ -88,7 +88,10 @@ export class Rehearsal {
     await this.#source.start()
     await this.#makeHistory()
     if (IS_PRODUCTION)
-      assert.match(await this.#runbook.checkWithoutTls(), /(enforcing|permissive), certificate /)
+      assert.match(
+        await this.#runbook.checkWithoutTls(),
+        /permissive, certificate |requires TLS; next: .*--caFile/
+      )
     await this.#traffic.start(!this.#source.is4)
     for (let round = 0; round < rounds; round++) await this.#rollBack(await this.#replace())
     await this.#traffic.stop()

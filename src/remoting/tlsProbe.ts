@@ -1,7 +1,7 @@
 /** Probes a server's TLS. RocketMQ has its settings in Java's options, which no request reports. */
 import { X509Certificate } from 'node:crypto'
-import { isTlsError, type Platform, TLS_DEFAULTS, type TlsSettings } from '../../platform/index.ts'
-import { encodeCommand, parseHostText, RequestCode, requestOf } from '../../protocol/index.ts'
+import { isTlsError, type Platform, TLS_DEFAULTS, type TlsSettings } from '../platform/index.ts'
+import { encodeCommand, parseHostText, RequestCode, requestOf } from '../protocol/index.ts'
 
 const TIMEOUT_MS = 20_000
 const TOPIC = 'TBW102'
@@ -19,25 +19,30 @@ export interface TlsProfile {
 
 interface Attempt {
   readonly isServed: boolean
-  readonly hasTlsError: boolean
+  /** Code of the error that ended the connection; empty if there was none. */
+  readonly code: string
   readonly chain: readonly X509Certificate[]
 }
 
 /** Rejects if the server is unreachable or silent, which says nothing about its TLS. */
-export async function probeTls(platform: Platform, address: string): Promise<TlsProfile> {
+export async function probeTls(
+  platform: Platform,
+  address: string,
+  timeoutMs = TIMEOUT_MS
+): Promise<TlsProfile> {
   const anonymous = { ...TLS_DEFAULTS, connects: true }
   const [plain, secure] = await Promise.all([
-    attempt(platform, address, false),
-    attempt(platform, address, anonymous)
+    attempt(platform, address, false, timeoutMs),
+    attempt(platform, address, anonymous, timeoutMs)
   ])
   let { chain } = secure
   const { client } = platform.tls ?? TLS_DEFAULTS
   // Before TLS 1.3, a handshake without the required certificate does not complete.
   if (chain.length === 0 && client.certPath !== null) {
     const identified = { ...anonymous, testMode: false, client: { ...client, verifiesPeer: false } }
-    chain = (await attempt(platform, address, identified)).chain
+    chain = (await attempt(platform, address, identified, timeoutMs)).chain
   }
-  const hasTls = secure.isServed || secure.hasTlsError || chain.length > 0
+  const hasTls = secure.isServed || isTlsFailure(secure) || chain.length > 0
   if (!hasTls && !plain.isServed) throw new Error(`${address} closes every connection`)
   return {
     mode: hasTls ? (plain.isServed ? 'permissive' : 'enforcing') : 'disabled',
@@ -46,12 +51,17 @@ export async function probeTls(platform: Platform, address: string): Promise<Tls
   }
 }
 
-/** Resolves to whether a server is reachable, but not with the TLS settings of this process. */
-export function rejectsOwnTls(platform: Platform, address: string): Promise<boolean> {
-  return attempt(platform, address, true).then(
-    ({ isServed }) => !isServed,
-    () => false
-  )
+/** Tries a server with the TLS settings of this process. Rejects like `probeTls`. */
+export function probeOwnTls(
+  platform: Platform,
+  address: string,
+  timeoutMs = TIMEOUT_MS
+): Promise<Attempt> {
+  return attempt(platform, address, true, timeoutMs)
+}
+
+function isTlsFailure(error: { code: string }): boolean {
+  return isTlsError(error) || error.code === 'EPROTO'
 }
 
 /**
@@ -61,14 +71,15 @@ export function rejectsOwnTls(platform: Platform, address: string): Promise<bool
 function attempt(
   { network, clock }: Platform,
   address: string,
-  tls: boolean | TlsSettings
+  tls: boolean | TlsSettings,
+  timeoutMs: number
 ): Promise<Attempt> {
   return new Promise((resolve, reject) => {
     const server = parseHostText(address)
     if (server === null) throw new Error(`"${address}" is not an address`)
     const { address: host, port } = server
-    const socket = network.connect({ host, port, timeoutMs: TIMEOUT_MS, tls })
-    const timer = clock.after(TIMEOUT_MS, () =>
+    const socket = network.connect({ host, port, timeoutMs, tls })
+    const timer = clock.after(timeoutMs, () =>
       socket.destroy(new Error(`${address} does not respond`))
     )
     let chain: readonly X509Certificate[] = []
@@ -89,9 +100,9 @@ function attempt(
     })
     socket.onClose((error: NodeJS.ErrnoException | null) => {
       timer.cancel()
-      const hasTlsError = isTlsError(error) || error?.code === 'EPROTO'
-      if (error === null || hasTlsError || error.code === 'ECONNRESET' || error.code === 'EPIPE')
-        resolve({ isServed, hasTlsError, chain })
+      const code = error?.code ?? ''
+      if (error === null || isTlsFailure({ code }) || code === 'ECONNRESET' || code === 'EPIPE')
+        resolve({ isServed, code, chain })
       else reject(error)
     })
   })
@@ -101,31 +112,4 @@ function isGenerated({ subject, issuer, ca, validFrom, validTo }: X509Certificat
   const days = (Date.parse(validTo) - Date.parse(validFrom)) / DAY_MS
   const hasValidity = days === GENERATED.days || days > GENERATED.nettyDaysMin
   return hasValidity && !ca && subject === issuer && GENERATED.name.test(subject)
-}
-
-/** Returns the options that a replacement of the server needs; none if the defaults do. */
-export function tlsOptions({ mode, chain, requiresClientCertificate }: TlsProfile): string[] {
-  const options = mode === 'enforcing' ? ['tls.server.mode=enforcing'] : []
-  if (chain.length > 0 || requiresClientCertificate)
-    options.push('tls.test.mode.enable=false', 'tls.server.keyPath', 'tls.server.certPath')
-  if (requiresClientCertificate)
-    options.push(
-      'tls.server.need.client.auth=require',
-      'tls.server.authClient=true',
-      'tls.server.trustCertPath'
-    )
-  return options
-}
-
-export function profileText({ mode, chain, requiresClientCertificate }: TlsProfile): string {
-  if (mode === 'disabled') return mode
-  const parts = [mode, ...chain.slice(0, 1).map(certificateText)]
-  if (requiresClientCertificate) parts.push('requires client certificates')
-  else if (chain.length === 0) parts.push('test mode')
-  return parts.join(', ')
-}
-
-export function certificateText({ subject, issuer, fingerprint256 }: X509Certificate): string {
-  const text = `certificate ${subject} from ${issuer} (SHA-256 ${fingerprint256.slice(0, 23)}…)`
-  return text.replaceAll('\n', '/')
 }
