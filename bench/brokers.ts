@@ -1,10 +1,10 @@
 import { type ChildProcess, spawn } from 'node:child_process'
-import { rm, writeFile } from 'node:fs/promises'
+import { rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import process from 'node:process'
 import { fileURLToPath } from 'node:url'
 import { Admin } from '../src/client/index.ts'
-import { brokerOf } from '../src/launch/processList.ts'
+import { Launcher, linesOf, localMembers } from '../test/helpers/launcher.ts'
 import { Children, makeDirectory, until } from './harness/system.ts'
 
 export const CLUSTER = 'C'
@@ -15,7 +15,6 @@ const RAFT_PORT = 12_911
 /** A broker also listens two ports below its own. */
 const PORTS_APART = 4
 const LEADER_TIMEOUT_MS = 60_000
-const END_TIMEOUT_MS = 60_000
 const INTERRUPTED = 130
 const root = join(dirname(fileURLToPath(import.meta.url)), '..', '..')
 
@@ -45,46 +44,33 @@ export interface BrokersPlan {
  * A name server and a group of one or three brokers, each a process of its own as `bin` starts them, with their data and logs in a
  * directory that is removed at the end, also after Ctrl-C. Ports are the usual ones and PORT_OFFSET (default 5000) more.
  */
-export class Brokers {
-  readonly namesrv: string
+export class Brokers extends Launcher {
+  readonly namesrv = this.nameServers
   /** Addresses of the members, in their order. */
-  readonly addresses: readonly string[]
-  readonly #directory: string
-  #isKept: boolean = false
-  #root = root
+  readonly addresses: readonly string[] = this.ids.map(id => this.address(id))
+  readonly #plan: BrokersPlan
   readonly #children = new Children()
-  readonly #programs = new Map<string, ChildProcess>()
 
-  private constructor(directory: string, members: number, more: number) {
-    const offset = Number(process.env['PORT_OFFSET'] ?? PORT_OFFSET_DEFAULT) + more
-    this.#directory = directory
-    this.namesrv = `127.0.0.1:${NAMESRV_PORT + offset}`
-    this.addresses = Array.from(
-      { length: members },
-      (_, i) => `127.0.0.1:${BROKER_PORT + offset + i * PORTS_APART}`
+  private constructor(directory: string, plan: BrokersPlan) {
+    const offset = Number(process.env['PORT_OFFSET'] ?? PORT_OFFSET_DEFAULT) + (plan.offset ?? 0)
+    const offsets = Array.from({ length: plan.members }, (_, i) => offset + i * PORTS_APART)
+    const members = localMembers(offsets.map(own => [BROKER_PORT + own, RAFT_PORT + own]))
+    const nameServers = `127.0.0.1:${NAMESRV_PORT + offset}`
+    super(
+      directory,
+      { cluster: CLUSTER, name: 'bench', nameServers, members },
+      plan.checkout ?? root
     )
+    this.#plan = plan
   }
 
   /** Starts all of them. */
-  static async start({
-    name,
-    members,
-    settings,
-    offset = 0,
-    directory,
-    checkout = root,
-    startFirst
-  }: BrokersPlan): Promise<Brokers> {
-    const brokers = new Brokers(directory ?? (await makeDirectory(name)), members, offset)
-    brokers.#isKept = directory !== undefined
-    brokers.#root = checkout
+  static async start(plan: BrokersPlan): Promise<Brokers> {
+    const brokers = new Brokers(plan.directory ?? (await makeDirectory(plan.name)), plan)
     if (running.size === 0) process.once('SIGINT', interrupted).once('SIGTERM', interrupted)
     running.add(brokers)
     try {
-      await brokers.#configure(settings)
-      brokers.#run('mqnamesrv', 'namesrv')
-      brokers.#run('mqbroker', 'n0', startFirst)
-      for (let member = 1; member < members; member++) brokers.startMember(member)
+      for (const name of ['ns0', ...brokers.ids]) brokers.run(name)
     } catch (error) {
       await brokers.end()
       throw error
@@ -92,78 +78,40 @@ export class Brokers {
     return brokers
   }
 
-  async #configure(settings: Readonly<Record<string, string>>): Promise<void> {
-    const directory = this.#directory
-    const port = (address: string): number => Number(address.split(':')[1])
-    const write = (name: string, entries: Record<string, string | number>): Promise<void> => {
-      const lines = Object.entries(entries).map(([key, value]) => `${key}=${value}\n`)
-      return writeFile(join(directory, `${name}.conf`), lines.join(''))
-    }
-    await write('namesrv', {
-      listenPort: port(this.namesrv),
-      kvConfigPath: join(directory, 'kv.json')
-    })
-    const raftPort = (member: number): number =>
-      port(this.addresses[member]!) - BROKER_PORT + RAFT_PORT
-    const peers = this.addresses.map((_, i) => `n${i}-127.0.0.1:${raftPort(i)}`).join(';')
-    for (const [i, address] of this.addresses.entries()) {
-      const group = {
-        enableDLegerCommitLog: 'true',
-        dLegerGroup: 'bench',
-        dLegerPeers: peers,
-        dLegerSelfId: `n${i}`
-      }
-      await write(`n${i}`, {
-        brokerClusterName: CLUSTER,
-        brokerName: 'bench',
-        brokerIP1: '127.0.0.1',
-        listenPort: port(address),
-        namesrvAddr: this.namesrv,
-        storePathRootDir: join(directory, `n${i}`),
-        shutdownGraceSeconds: 0,
-        ...(this.addresses.length > 1 ? group : {}),
-        ...settings
-      })
-    }
+  override store(id: string): string {
+    return this.path(id)
   }
 
-  #run(program: string, name: string, start?: BrokersPlan['startFirst']): void {
-    const args = ['-c', join(this.#directory, `${name}.conf`)]
-    const env = { ...process.env, LEDGERMQ_LOG_DIR: join(this.#directory, `logs-${name}`) }
-    const child =
-      start?.(args, env) ??
-      spawn(join(this.#root, 'bin', program), args, { stdio: ['ignore', 'ignore', 'inherit'], env })
+  protected override configOf(id: string): string {
+    const { members, settings } = this.#plan
+    const group = super.configOf(id)
+    const own = members === 1 ? group.replace(/^(enableDLeger|dLeger).*\n/gm, '') : group
+    return own + linesOf({ shutdownGraceSeconds: 0, ...settings })
+  }
+
+  protected override spawn(name: string, program: string, args: string[]): ChildProcess {
+    const env = { ...process.env, LEDGERMQ_LOG_DIR: this.path(`logs-${name}`) }
+    const first = name === 'n0' ? this.#plan.startFirst?.(args, env) : undefined
+    const child = first ?? spawn(program, args, { stdio: ['ignore', 'ignore', 'inherit'], env })
     this.#children.add(child)
-    this.#programs.set(name, child)
+    return child
   }
 
   startMember(member: number): void {
-    this.#run('mqbroker', `n${member}`)
+    this.run(`n${member}`)
   }
 
-  /** Sends the signal; resolves when the process has ended. Rejects when it does not: one that waits for the disk cannot even be killed. */
-  async endMember(member: number, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
-    const child = this.#programs.get(`n${member}`)!
-    const ended = exit(child)
-    child.kill(signal)
-    let late: NodeJS.Timeout | undefined
-    const tooLong = new Promise<never>((_, reject) => {
-      late = setTimeout(() => {
-        reject(new Error(`n${member} has not ended ${END_TIMEOUT_MS / 1_000} s after ${signal}`))
-      }, END_TIMEOUT_MS)
-    })
-    await Promise.race([ended, tooLong])
-    clearTimeout(late)
+  endMember(member: number, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
+    return this.signal(`n${member}`, signal)
   }
 
   /** Returns the process id of the broker, not of its supervisor. The broker must serve already. */
   pid(member: number): string {
-    const supervisor = this.#programs.get(`n${member}`)!.pid!
-    return String(brokerOf(supervisor) ?? supervisor)
+    return String(this.pidOf(`n${member}`))
   }
 
   get namesrvPid(): string {
-    return String(this.#programs.get('namesrv')!.pid)
+    return String(this.pidOf('ns0'))
   }
 
   /** The member that the name server has as leader now; null: none. */
@@ -195,20 +143,10 @@ export class Brokers {
 
   /** Ends all and removes their data, unless the plan named its directory. */
   async end(): Promise<void> {
-    const programs = [...this.#programs.values()]
-    const ended = Promise.all(programs.map(exit))
-    for (const child of programs) child.kill('SIGKILL')
-    await ended
+    await this.killAll()
     await this.#children.stop()
-    if (!this.#isKept) await rm(this.#directory, { recursive: true, force: true })
+    if (this.#plan.directory === undefined)
+      await rm(this.directory, { recursive: true, force: true })
     running.delete(this)
   }
-}
-
-function exit(child: ChildProcess): Promise<void> {
-  return new Promise(resolve => {
-    child.once('exit', () => resolve())
-    child.once('error', () => resolve())
-    if (child.exitCode !== null || child.signalCode !== null || child.pid === undefined) resolve()
-  })
 }

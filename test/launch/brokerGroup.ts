@@ -1,12 +1,12 @@
+import type { ChildProcess } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
 import process from 'node:process'
 import type { Test } from 'tap'
 import { Admin, Producer, type SendResult } from '../../src/client/index.ts'
-import { brokerOf } from '../../src/launch/processList.ts'
 import { freePort } from '../helpers/freePorts.ts'
+import { type Group, Launcher, localMembers, type Variables } from '../helpers/launcher.ts'
 import { QueueReader } from '../helpers/readers.ts'
-import { type Ended, mqadmin, Program, root } from './programs.ts'
+import { type Ended, mqadmin, Program } from './programs.ts'
 
 const GROUP = 'RaftNode00'
 export const CLUSTER = 'RaftCluster'
@@ -23,35 +23,20 @@ export interface Access {
   readonly credentials: { readonly accessKey: string; readonly secretKey: string }
 }
 
-interface Member {
-  readonly id: string
-  readonly address: string
-  readonly raftPort: number
-  readonly home: string
-  program: Program | null
-}
-
 /** Three brokers and a name server as processes of bin, on a disk each that a test may exchange, copy or empty. */
-export class BrokerGroup {
-  readonly nameServer: string
+export class BrokerGroup extends Launcher {
+  readonly nameServer = this.nameServers
   readonly admin: Admin
   readonly producer: Producer
   readonly #t: Test
-  readonly #members: readonly Member[]
+  readonly #programs = new Map<string, Program>()
   readonly #lines: readonly string[]
 
-  private constructor(
-    t: Test,
-    nameServer: string,
-    members: readonly Member[],
-    lines: readonly string[],
-    access: Access | undefined
-  ) {
+  private constructor(t: Test, group: Group, lines: readonly string[], access?: Access) {
+    super(t.testdir(), group)
     this.#t = t
-    this.nameServer = nameServer
-    this.#members = members
     this.#lines = lines
-    const common = { nameServers: nameServer, ...access?.credentials }
+    const common = { nameServers: group.nameServers, ...access?.credentials }
     this.admin = new Admin({ ...common, callTimeoutMs: CALL_TIMEOUT_MS })
     this.producer = new Producer({ ...common, producerGroup: 'P' })
     t.teardown(async () => {
@@ -62,28 +47,21 @@ export class BrokerGroup {
 
   /** All of them run, one leads, and the topic is there with one queue. `lines`: of the brokers' files, beside the usual. */
   static async start(t: Test, lines: readonly string[], access?: Access): Promise<BrokerGroup> {
-    const port = await freePort()
-    const directory = t.testdirName
-    const members: Member[] = []
-    for (const id of ['n0', 'n1', 'n2']) {
-      const address = `127.0.0.1:${await freePort()}`
-      members.push({
-        id,
-        address,
-        raftPort: await freePort(),
-        home: join(directory, id),
-        program: null
-      })
-    }
-    const group = new BrokerGroup(t, `127.0.0.1:${port}`, members, lines, access)
-    t.testdir()
-    for (const { id, home } of access === undefined ? [] : members) {
-      mkdirSync(join(home, 'conf'), { recursive: true })
+    const nameServers = `127.0.0.1:${await freePort()}`
+    const ports: [number, number][] = []
+    while (ports.length < 3) ports.push([await freePort(), await freePort()])
+    const members = localMembers(ports)
+    const group = new BrokerGroup(
+      t,
+      { cluster: CLUSTER, name: GROUP, nameServers, members },
+      lines,
+      access
+    )
+    for (const id of access === undefined ? [] : group.ids) {
+      mkdirSync(group.path(id, 'conf'), { recursive: true })
       writeFileSync(group.accessFile(id), access!.file(id))
     }
-    const file = join(directory, 'namesrv.conf')
-    writeFileSync(file, `listenPort=${port}\nkvConfigPath=${directory}/kv.json\n`)
-    await new Program(t, join(root, 'bin/mqnamesrv'), ['-c', file]).says(/boot success/)
+    await group.boot('ns0')
     await group.boot(...group.ids)
     await group.leader()
     await group.until('the topic', () =>
@@ -94,63 +72,34 @@ export class BrokerGroup {
     )
     await group.until('all members in the route', async () => {
       const route = await group.admin.route(TOPIC).catch(() => null)
-      return route?.brokers[0]?.addresses.size === members.length
+      return route?.brokers[0]?.addresses.size === members.size
     })
     await group.producer.start()
     return group
   }
 
-  get ids(): string[] {
-    return this.#members.map(({ id }) => id)
-  }
-
-  address(id: string): string {
-    return this.#member(id).address
-  }
-
-  store(id: string): string {
-    return join(this.#member(id).home, 'store')
-  }
-
   accessFile(id: string): string {
-    return join(this.#member(id).home, 'conf', 'plain_acl.yml')
+    return this.path(id, 'conf', 'plain_acl.yml')
   }
 
-  #member(id: string): Member {
-    return this.#members.find(member => member.id === id)!
+  protected override configOf(id: string): string {
+    return `${super.configOf(id)}${['shutdownGraceSeconds=1', ...this.#lines].join('\n')}\n`
   }
 
-  /** Starts one with these variables; does not wait. */
-  run(id: string, env: Record<string, string> = {}): Program {
-    const member = this.#member(id)
-    const { home, address, raftPort } = member
-    mkdirSync(home, { recursive: true })
-    const peers = this.#members.map(other => `${other.id}-127.0.0.1:${other.raftPort}`)
-    const lines = [
-      `brokerClusterName=${CLUSTER}`,
-      `brokerName=${GROUP}`,
-      `listenPort=${address.split(':')[1]}`,
-      'brokerIP1=127.0.0.1',
-      `namesrvAddr=${this.nameServer}`,
-      `storePathRootDir=${home}/store`,
-      'enableDLegerCommitLog=true',
-      `dLegerGroup=${GROUP}`,
-      `dLegerPeers=${peers.join(';')}`,
-      `dLegerSelfId=${id}`,
-      'shutdownGraceSeconds=1',
-      ...this.#lines
-    ]
-    const file = join(home, `broker-${raftPort}.conf`)
-    writeFileSync(file, `${lines.join('\n')}\n`)
-    member.program = new Program(this.#t, join(root, 'bin/mqbroker'), ['-c', file], {
-      env: { LEDGERMQ_LOG_DIR: join(home, 'logs'), ROCKETMQ_HOME: home, ...env }
-    })
-    return member.program
+  protected override spawn(
+    name: string,
+    file: string,
+    args: string[],
+    env: Variables
+  ): ChildProcess {
+    const program = new Program(this.#t, file, args, { env })
+    this.#programs.set(name, program)
+    return program.child
   }
 
-  isRunning(id: string): boolean {
-    const child = this.#member(id).program?.child
-    return child !== undefined && child.exitCode === null && child.signalCode === null
+  override run(id: string, env: Variables = {}): Program {
+    super.run(id, { ROCKETMQ_HOME: this.path(id), ...env })
+    return this.#programs.get(id)!
   }
 
   /** Starts these and waits until they take connections. */
@@ -158,19 +107,20 @@ export class BrokerGroup {
     await Promise.all(ids.map(id => this.run(id).says(/boot success/)))
   }
 
+  /** Also waits for the broker itself, which has its supervisor's output open. */
+  override async signal(id: string, signal: 'SIGKILL' | 'SIGTERM'): Promise<void> {
+    await this.end(id, signal)
+  }
+
   end(id: string, signal: 'SIGKILL' | 'SIGTERM'): Promise<Ended> {
-    const { program } = this.#member(id)
-    program!.child.kill(signal)
-    return program!.ended
+    const program = this.#programs.get(id)!
+    program.child.kill(signal)
+    return program.ended
   }
 
   /** Kills the broker, but not its supervisor, which starts it again. */
   async crash(id: string): Promise<void> {
-    process.kill(brokerOf(this.#member(id).program!.child.pid!)!, 'SIGKILL')
-  }
-
-  async kill(...ids: string[]): Promise<void> {
-    await Promise.all(ids.map(id => this.end(id, 'SIGKILL')))
+    process.kill(this.pidOf(id), 'SIGKILL')
   }
 
   status(id: string): Promise<Status> {
@@ -219,12 +169,12 @@ export class BrokerGroup {
   }
 
   async #describe(id: string): Promise<string> {
-    const { program } = this.#member(id)
-    const { exitCode, signalCode } = program!.child
+    const program = this.#programs.get(id)!
+    const { exitCode, signalCode } = program.child
     if (exitCode !== null || signalCode !== null)
-      return `${id} ended with ${exitCode ?? signalCode}: ${program!.stderr}`
+      return `${id} ended with ${exitCode ?? signalCode}: ${program.stderr}`
     const status = await this.statusOrNull(id)
-    if (status === null) return `${id} does not answer: ${program!.stdout}${program!.stderr}`
+    if (status === null) return `${id} does not answer: ${program.stdout}${program.stderr}`
     const { role, term, lastIndex, commitIndex, appliedIndex, leaderId, trouble } = status
     return `${id} ${role} t${term} ${leaderId} last ${lastIndex} commit ${commitIndex} applied ${appliedIndex} ${trouble}`
   }

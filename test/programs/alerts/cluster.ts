@@ -1,7 +1,7 @@
 /** Two name servers, three brokers with a small disk each, and Prometheus, as real processes. */
-import { type ChildProcess, execFile, execFileSync, spawn } from 'node:child_process'
+import { execFile, execFileSync } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdirSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createConnection } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
@@ -14,6 +14,7 @@ import {
   writeMemberCertificates
 } from '../../../src/platform/index.ts'
 import { makeCertificate } from '../../../src/platform/tls/certificate.ts'
+import { Launcher, linesOf, localMembers } from '../../helpers/launcher.ts'
 import { ObjectStore, tieredKeys } from '../../helpers/objectStores.ts'
 import type { InjectOrder } from '../chaos/inject.ts'
 
@@ -52,8 +53,7 @@ function shortRules(): string {
     .replace(/\[(5m|6h)\]/g, '[12s]')
 }
 
-export class Cluster {
-  readonly home = mkdtempSync(join(tmpdir(), 'ledgermq-alerts-'))
+export class Cluster extends Launcher {
   readonly admin = new Admin({ nameServers: NAME_SERVERS, logger: silentLogger })
   readonly producer = new Producer({
     nameServers: NAME_SERVERS,
@@ -64,12 +64,17 @@ export class Cluster {
     compressFromBytes: 2 ** 30
   })
   readonly objects = new ObjectStore('rclone', this.path('bucket'), 8333)
-  readonly #programs = new Map<string, ChildProcess>()
   #tieredKeys: Labels = {}
+
+  constructor() {
+    const members = localMembers(IDS.map((_, n) => [30911 + 10 * n, 40911 + n]))
+    const group = { cluster: 'C', name: 'b', nameServers: NAME_SERVERS, members }
+    super(mkdtempSync(join(tmpdir(), 'ledgermq-alerts-')), group)
+  }
 
   async start(): Promise<void> {
     execFileSync('ip', ['link', 'set', 'lo', 'up'])
-    await writeMemberCertificates(createRealPlatform().disk, this.home, IDS, false)
+    await writeMemberCertificates(createRealPlatform().disk, this.directory, IDS, false)
     for (const id of IDS) {
       mkdirSync(this.path(id))
       execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${DISK_MIB}m`, 'tmpfs', this.path(id)])
@@ -83,7 +88,7 @@ export class Cluster {
       scrape_configs: [{ job_name: 'ledgermq', static_configs: [{ targets }] }]
     }
     writeFileSync(this.path('prometheus.yml'), JSON.stringify(config))
-    this.#run('prometheus', 'prometheus', [
+    this.launch('prometheus', 'prometheus', [
       `--config.file=${this.path('prometheus.yml')}`,
       `--storage.tsdb.path=${this.path('tsdb')}`,
       `--web.listen-address=${PROMETHEUS}`
@@ -97,10 +102,10 @@ export class Cluster {
   /** Ends all programs, and removes their files unless `keepsLogs`. */
   async close(keepsLogs: boolean): Promise<void> {
     await Promise.all([this.producer.close(), this.admin.close()])
-    await this.kill(...this.#programs.keys())
+    await this.killAll()
     await this.objects.kill()
     for (const id of IDS) execFileSync('umount', ['-l', this.path(id)])
-    if (!keepsLogs) rmSync(this.home, { recursive: true })
+    if (!keepsLogs) rmSync(this.directory, { recursive: true })
   }
 
   /** Restarts the members with a bucket, for good. Segments leave the disks once it has them. */
@@ -114,14 +119,6 @@ export class Cluster {
     }
     await this.kill(...IDS)
     for (const id of IDS) this.run(id)
-  }
-
-  path(...names: string[]): string {
-    return join(this.home, ...names)
-  }
-
-  address(id: string): string {
-    return `127.0.0.1:${30911 + 10 * IDS.indexOf(id)}`
   }
 
   /** Returns a member's label `instance`. */
@@ -138,58 +135,30 @@ export class Cluster {
     writeFileSync(this.path(`${name}.pem`), cert)
   }
 
-  /** Starts a member, or the name server `ns0` or `ns1`. */
-  run(name: string): void {
-    const file = this.path(`${name}.conf`)
-    if (!IDS.includes(name)) {
-      const port = 9876 + Number(name.at(-1))
-      writeFileSync(file, `listenPort=${port}\nkvConfigPath=${this.path(`${name}.json`)}\n`)
-      this.#run(name, 'bin/mqnamesrv', ['-c', file])
-      return
-    }
+  protected override configOf(id: string): string {
     const settings = {
-      brokerClusterName: 'C',
-      brokerName: 'b',
-      brokerIP1: '127.0.0.1',
-      listenPort: this.address(name).split(':')[1],
-      namesrvAddr: NAME_SERVERS,
-      storePathRootDir: this.path(name, 'store'),
-      cleanFileForciblyEnable: 'true',
+      cleanFileForciblyEnable: true,
       mappedFileSizeCommitLog: 16 * 2 ** 20,
       flushDiskType: 'SYNC_FLUSH',
-      enableDLegerCommitLog: true,
-      dLegerGroup: 'b',
-      dLegerPeers: IDS.map((id, i) => `${id}-127.0.0.1:${40911 + i}`).join(';'),
-      dLegerSelfId: name,
-      raftTlsKeyPath: this.path(`${name}.key`),
-      raftTlsCertPath: this.path(`${name}.pem`),
+      raftTlsKeyPath: this.path(`${id}.key`),
+      raftTlsCertPath: this.path(`${id}.pem`),
       raftTlsCaPath: this.path('ca.pem'),
       metricsExporterType: 'PROM',
-      metricsPromExporterPort: this.instance(name).split(':')[1],
+      metricsPromExporterPort: this.instance(id).split(':')[1]!,
       ...this.#tieredKeys
     }
-    const lines = Object.entries(settings).map(([key, value]) => `${key}=${value}\n`)
-    writeFileSync(file, lines.join(''))
+    return super.configOf(id) + linesOf(settings)
+  }
+
+  override run(name: string): void {
     const files = this.path(`${name}-clients`)
-    this.#run(name, 'bin/mqbroker', ['-c', file], {
+    const member = {
       JAVA_OPT_EXT: `-Dtls.test.mode.enable=false -Dtls.server.keyPath=${files}.key -Dtls.server.certPath=${files}.pem`,
       LEDGERMQ_NODE_OPTIONS: `--import=${resolve('build/test/programs/chaos/inject.js')}`,
       LEDGERMQ_CHAOS_SOCKET: this.path(`${name}.socket`)
-    })
-  }
-
-  #run(name: string, file: string, argv: string[], more: Labels = {}): void {
-    const out = openSync(this.path(`${name}.out`), 'a')
-    const env = { ...process.env, HOME: this.home, LEDGERMQ_LOG_DIR: '/dev/null', ...more }
-    this.#programs.set(name, spawn(file, argv, { env, stdio: ['ignore', out, out] }))
-  }
-
-  async kill(...names: string[]): Promise<void> {
-    for (const name of names) {
-      const child = this.#programs.get(name)
-      this.#programs.delete(name)
-      if (child?.kill('SIGKILL')) await once(child, 'exit')
     }
+    const env = { HOME: this.directory, LEDGERMQ_LOG_DIR: '/dev/null' }
+    super.run(name, IDS.includes(name) ? { ...env, ...member } : env)
   }
 
   /** Moves the clocks of these members, stalls them or slows their disks. */
@@ -215,7 +184,7 @@ export class Cluster {
 
   /** Resolves to what the command printed, whatever its exit status. */
   mqadmin(...argv: string[]): Promise<string> {
-    const env = { ...process.env, HOME: this.home, NAMESRV_ADDR: NAME_SERVERS }
+    const env = { ...process.env, HOME: this.directory, NAMESRV_ADDR: NAME_SERVERS }
     return new Promise(done => {
       execFile('bin/mqadmin', argv, { env }, (_, out, err) => done(`${out}${err}`.trim()))
     })

@@ -84,5 +84,7 @@ try {
   isOk = true
 } finally {
   await cluster.close(!isOk)
-  console.log(isOk ? 'All alerts fired and resolved.' : `Failed. The logs are in ${cluster.home}.`)
+  console.log(
+    isOk ? 'All alerts fired and resolved.' : `Failed. The logs are in ${cluster.directory}.`
+  )
 }

@@ -8,6 +8,7 @@ import {
   type LogFields,
   type Logger
 } from '../../../src/platform/index.ts'
+import { localMembers, memberSettings } from '../../helpers/launcher.ts'
 import type { TargetReport, TargetSettings } from './targetProcess.ts'
 
 /**
@@ -69,7 +70,13 @@ await nameServer.start()
 /** Members of a group use the usual election timing; a single member becomes leader immediately. */
 const quick = { raftTimings: { electionTimeoutMs: 300, electionJitterMs: 100, heartbeatMs: 50 } }
 const { raftPorts } = settings
-const dLegerPeers = raftPorts.map((port, n) => `n${n}-127.0.0.1:${port}`).join(';')
+const members = localMembers(raftPorts.map(raftPort => [0, raftPort]))
+const group = {
+  cluster: 'victims',
+  name: 'victim',
+  nameServers: `127.0.0.1:${nameServer.port}`,
+  members
+}
 const opening = raftPorts.map((_, n) =>
   openBroker(
     new LiveConfig(entriesOf(n), {}, platform),
@@ -82,24 +89,16 @@ const brokers = await Promise.all(opening)
 await Promise.all(brokers.map(broker => broker.start()))
 
 function entriesOf(member: number): [string, string][] {
-  return Object.entries({
-    brokerClusterName: 'victims',
-    brokerName: 'victim',
-    brokerIP1: '127.0.0.1',
+  const all = {
+    ...memberSettings(group, `n${member}`, `${settings.directory}/n${member}`),
     bindAddress: '127.0.0.1',
-    listenPort: '0',
-    namesrvAddr: `127.0.0.1:${nameServer.port}`,
-    mappedFileSizeCommitLog: '67108864',
-    tailCacheBytes: '8388608',
+    mappedFileSizeCommitLog: 67_108_864,
+    tailCacheBytes: 8_388_608,
     flushDiskType: 'ASYNC_FLUSH',
-    storePathRootDir: `${settings.directory}/n${member}`,
-    enableDLegerCommitLog: 'true',
-    enablePropertyFilter: 'true',
-    dLegerGroup: 'victim',
-    dLegerPeers,
-    dLegerSelfId: `n${member}`,
+    enablePropertyFilter: true,
     ...settings.broker
-  })
+  }
+  return Object.entries(all).map(([key, value]) => [key, String(value)])
 }
 
 function sum(of: (broker: Broker) => number): number {
