@@ -10,17 +10,22 @@ import {
   VERSION,
   writeLogging
 } from '../../../bench/peers/rocketmq.ts'
+import {
+  linesOf,
+  memberSettings,
+  nameServerSettings,
+  type Settings
+} from '../../helpers/launcher.ts'
 import { tieredKeys } from '../../helpers/objectStores.ts'
 import { SMALL_CACHES } from '../production/contents.ts'
 import {
-  brokerFile,
   CLUSTER,
   FIRST_GROUP,
-  nameServerFile,
   SECOND_GROUP,
+  settingsOf,
   THIRD_GROUP
 } from '../production/definition.ts'
-import { IS_PRODUCTION, localized, SERVER_ENV } from '../production/environment.ts'
+import { IS_PRODUCTION, SERVER_ENV } from '../production/environment.ts'
 import { HARNESS_ADDRESS } from './links.ts'
 import { HAS_BUCKET } from './topics.ts'
 
@@ -110,38 +115,20 @@ export async function rocketMqClassPath(version: string): Promise<string> {
 }
 
 function nameServerConfig(position: Position): string {
-  return `listenPort=${NAME_SERVER_PORT}\nkvConfigPath=${position.directory}/kvConfig.json\n`
+  return linesOf(nameServerSettings(NAME_SERVER_PORT, position.directory))
 }
 
-function brokerConfig(
-  node: string,
-  positions: ReadonlyMap<string, Position>,
-  more: Readonly<Record<string, string | number>>
-): string {
-  const { store, address } = positions.get(node)!
-  const [group, members] = [...MEMBERS_BY_GROUP].find(([, ids]) => ids.includes(node))!
-  const peers = members.map(id => `${id}-${positions.get(id)?.address}:${RAFT_PORT}`)
-  const entries = {
-    brokerClusterName: CLUSTER,
-    brokerName: group,
-    brokerIP1: address,
-    listenPort: BROKER_PORT,
-    namesrvAddr: nameServerList(positions),
-    storePathRootDir: store,
-    storePathCommitLog: join(store, 'commitlog'),
-    enableDLegerCommitLog: 'true',
-    dLegerGroup: group,
-    dLegerPeers: peers.join(';'),
-    dLegerSelfId: node,
-    ...more
-  }
-  return linesOf(entries)
-}
-
-function linesOf(entries: Readonly<Record<string, string | number>>): string {
-  return Object.entries(entries)
-    .map(([key, value]) => `${key}=${value}\n`)
-    .join('')
+function brokerSettings(node: string, positions: ReadonlyMap<string, Position>): Settings {
+  const { store } = positions.get(node)!
+  const [name, ids] = [...MEMBERS_BY_GROUP].find(([, ids]) => ids.includes(node))!
+  const placeOf = (id: string) => ({
+    host: `${positions.get(id)?.address}`,
+    port: BROKER_PORT,
+    raftPort: RAFT_PORT
+  })
+  const members = new Map(ids.map(id => [id, placeOf(id)]))
+  const group = { cluster: CLUSTER, name, nameServers: nameServerList(positions), members }
+  return { ...memberSettings(group, node, store), storePathCommitLog: join(store, 'commitlog') }
 }
 
 function tlsOf(node: string, certificates: string): Record<string, string> {
@@ -176,7 +163,7 @@ class LedgerMq implements System {
     const inject = pathToFileURL(join(root, 'build/test/programs/chaos/inject.js')).href
     const env = { ROCKETMQ_HOME: root, LEDGERMQ_LOG_DIR: logs, ...SERVER_ENV }
     if (node.startsWith('ns')) {
-      await writeFile(file, (IS_PRODUCTION ? nameServerFile() : '') + nameServerConfig(position))
+      await writeFile(file, linesOf(settingsOf('n0', 'namesrv.conf')) + nameServerConfig(position))
       return { program: 'bin/mqnamesrv', args: ['-c', file], env }
     }
     const more = {
@@ -192,9 +179,8 @@ class LedgerMq implements System {
       ...(HAS_BUCKET ? HISTORY : {}),
       ...(position.certificates === null ? {} : tlsOf(node, position.certificates))
     }
-    // Later lines override the guide's addresses and paths.
-    const guide = IS_PRODUCTION ? localized(brokerFile(node)) : ''
-    await writeFile(file, guide + brokerConfig(node, positions, more))
+    const own = brokerSettings(node, positions)
+    await writeFile(file, linesOf({ ...settingsOf(node, 'broker.conf'), ...own, ...more }))
     return {
       program: 'bin/mqbroker',
       args: ['-c', file],
@@ -232,7 +218,9 @@ class RocketMq implements System {
     const more = { sendMessageThreadPoolNums: 16, flushDiskType: this.#flush }
     await writeFile(
       file,
-      isNameServer ? nameServerConfig(position) : brokerConfig(node, positions, more)
+      isNameServer
+        ? nameServerConfig(position)
+        : linesOf({ ...brokerSettings(node, positions), ...more })
     )
     const heap = isNameServer ? '256m' : '1g'
     const main = isNameServer ? 'namesrv.NamesrvStartup' : 'broker.BrokerStartup'

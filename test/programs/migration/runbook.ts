@@ -1,11 +1,12 @@
 /** The command lines of docs/start/migration.md, on the machines of its example. */
 import { cpSync, readdirSync, rmSync } from 'node:fs'
 import type { MigrationStep } from '../../../src/protocol/index.ts'
+import { linesOf } from '../../helpers/launcher.ts'
 import { Links } from '../chaos/links.ts'
 import { installRemoteShell, Machine, until } from '../operating/machines.ts'
 import { Page, type Values } from '../operating/pages.ts'
-import { brokerLines, tlsVariable } from '../production/definition.ts'
-import { IS_PRODUCTION, localized } from '../production/environment.ts'
+import { settingsOf } from '../production/definition.ts'
+import { IS_PRODUCTION, SERVER_ENV } from '../production/environment.ts'
 import { ADMIN } from './source.ts'
 
 export const NETWORK = '10.0.0'
@@ -43,7 +44,7 @@ export class Runbook {
     this.members = machines.slice(3)
     const keys = { '<admin account>': ADMIN.accessKey, '<its secret key>': ADMIN.secretKey }
     const profile = `${this.page.line('export LEDGERMQ_', keys)}\n${FRUGAL_NODE}`
-    const tls = IS_PRODUCTION ? `export ${localized(tlsVariable())}` : ''
+    const tls = IS_PRODUCTION ? `export JAVA_OPT_EXT='${SERVER_ENV['JAVA_OPT_EXT']}'` : ''
     for (const machine of [workstation, ...machines]) machine.profile = `${profile}\n${tls}`
   }
 
@@ -66,8 +67,11 @@ export class Runbook {
     for (const machine of others)
       cpSync(first.localize(FILES), machine.localize(FILES), { recursive: true })
     for (const name of files) {
-      const certificates = IS_PRODUCTION ? brokerLines(/^raftTls/, /n\d/.exec(name)![0]) : []
-      const text = `${first.read(`${FILES}/${name}`)}${this.settings}${localized(certificates.join('\n'))}\n`
+      const generated = Object.entries(settingsOf(/n\d/.exec(name)?.[0] ?? 'n0', 'broker.conf'))
+      const certificates = Object.fromEntries(
+        generated.filter(([key]) => key.startsWith('raftTls'))
+      )
+      const text = `${first.read(`${FILES}/${name}`)}${this.settings}${linesOf(certificates)}`
       for (const machine of this.members) machine.write(`${FILES}/${name}`, text)
     }
     return report

@@ -1,6 +1,7 @@
 /** A real RocketMQ on machines of its own, from the artifacts in Maven Central. */
+
 import type { ChildProcess } from 'node:child_process'
-import { randomUUID } from 'node:crypto'
+import { createPrivateKey, randomUUID } from 'node:crypto'
 import {
   closeSync,
   copyFileSync,
@@ -24,8 +25,8 @@ import {
 } from '../../../bench/peers/rocketmq.ts'
 import { FRUGAL, JAVA_OPTIONS } from '../differential/servers.ts'
 import { type Machine, until } from '../operating/machines.ts'
-import { tlsFile } from '../production/definition.ts'
-import { IS_PRODUCTION, localized } from '../production/environment.ts'
+import { HOME, serverTlsOptions, settingsOf } from '../production/definition.ts'
+import { IS_PRODUCTION } from '../production/environment.ts'
 import { DEFAULT_STORAGE } from './storage.ts'
 
 export type SourceKind = 'dledger' | 'master' | 'controller'
@@ -100,8 +101,10 @@ const SETTINGS = {
  * RocketMQ has the certificate that clients verify.
  * Without a certificate, TLS is off, so that a server does not generate a key for each of its ports.
  */
-const TLS = IS_PRODUCTION ? localized(tlsFile()).trim().split('\n') : ['tls.server.mode=disabled']
-const SMALL_JVM = ['-Xmx256m', '-Xmn32m', ...TLS.map(line => `-D${line}`), ...JAVA_OPTIONS]
+const TLS = IS_PRODUCTION
+  ? [...serverTlsOptions(), `-Dtls.server.keyPath=${keyForJava()}`]
+  : ['-Dtls.server.mode=disabled']
+const SMALL_JVM = ['-Xmx256m', '-Xmn32m', ...TLS, ...JAVA_OPTIONS]
 /** RocketMQ 5 often scans its whole timer wheel. Only such loops are worth the optimizing compiler. */
 const HOT_LOOPS = [
   '-XX:TieredStopAtLevel=4',
@@ -319,4 +322,11 @@ export class Source {
     const [program, ...rest] = [...prefix, ...SLACK, ...java, ...args]
     return this.#children.spawn(program!, rest, `${root}/rocketmq.log`, { ROCKETMQ_HOME: root })
   }
+}
+
+/** Writes the servers' key in the only format that RocketMQ reads. Returns its path. */
+function keyForJava(): string {
+  const key = createPrivateKey(readFileSync(settingsOf('n0', 'tls.conf')['tls.server.keyPath']!))
+  writeFileSync(`${HOME}/rocketmq.key`, key.export({ type: 'pkcs8', format: 'pem' }))
+  return `${HOME}/rocketmq.key`
 }

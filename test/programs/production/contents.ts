@@ -5,14 +5,7 @@ import { LOG_DEFAULTS } from '../../../src/raft/log/logParts.ts'
 import { QueueReader } from '../../helpers/readers.ts'
 import { until } from '../operating/machines.ts'
 import { Page } from '../operating/pages.ts'
-import {
-  CLUSTER,
-  FIRST_GROUP,
-  OPERATOR,
-  operatorProfile,
-  productionPage,
-  SECOND_GROUP
-} from './definition.ts'
+import { CLUSTER, FIRST_GROUP, NAME, SECOND_GROUP } from './definition.ts'
 import { APPLICATION, asOperator, IS_PRODUCTION, platform, runAsOperator } from './environment.ts'
 
 /** The smallest values that a broker accepts, so that a short backlog exceeds them. */
@@ -124,7 +117,7 @@ export async function createInFirstGroup(
 }
 
 function accountCommands(nameServers: string, resources: readonly string[]): string {
-  const quotas = new Page('quotas')
+  const [productionPage, quotas] = [new Page('production'), new Page('quotas')]
   const user = ({ accessKey, secretKey }: typeof NEIGHBOUR, allowed: string): string[] => [
     `echo ${secretKey} >${accessKey}-password.txt`,
     productionPage.line('createUser', { shop: accessKey }),
@@ -132,9 +125,8 @@ function accountCommands(nameServers: string, resources: readonly string[]): str
   ]
   const inContext = { ' -n 127.0.0.1:9876': '' }
   return [
-    operatorProfile(),
-    `echo ${OPERATOR.secretKey} >admin-password.txt`,
-    productionPage.line('mqadmin context prod', { '10.0.0.11:9876;10.0.0.12:9876': nameServers }),
+    // A run has its name servers on machines of their own.
+    `mqadmin context ${NAME} -n '${nameServers}'`,
     ...user(APPLICATION, resources.join()),
     ...user(NEIGHBOUR, 'Topic:Cards*,Group:cards-*'),
     quotas.line('-d --sendBytesPerSecond', inContext),

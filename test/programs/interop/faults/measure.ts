@@ -20,13 +20,21 @@ import {
   createInFirstGroup,
   populate
 } from '../../production/contents.ts'
-import { brokerLines, CLUSTER, INNER, OPERATOR } from '../../production/definition.ts'
+import { CLUSTER, INNER, OPERATOR } from '../../production/definition.ts'
 import { APPLICATION, CLIENTS_CA, IS_PRODUCTION, SERVER_ENV } from '../../production/environment.ts'
 import { spawnServer } from '../../production/servers.ts'
 import { Applications, START_MS } from './applications.ts'
 import { type Client, isOrdered, type Kind, topicOf } from './clients.ts'
 import type { Fault } from './faults.ts'
 import type { Figures } from './tally.ts'
+
+/** Settings of a plain cluster whose fault needs accounts. */
+const ACCOUNTS = [
+  'authenticationEnabled=true',
+  'authorizationEnabled=true',
+  `initAuthenticationUser=${JSON.stringify({ username: OPERATOR.accessKey, password: OPERATOR.secretKey })}`,
+  `innerClientAuthenticationCredentials=${JSON.stringify(INNER)}`
+]
 
 /** Figures by topic. */
 export type Cells = Record<string, Figures>
@@ -57,7 +65,7 @@ export async function measure(
   const settings = [
     ...TRANSACTION_CHECKS,
     ...(fault.settings ?? []),
-    ...(addsAccounts ? brokerLines(/^\w*auth/i) : [])
+    ...(addsAccounts ? ACCOUNTS : [])
   ]
   const operator = addsAccounts && { operator: OPERATOR }
   const cluster = await Cluster.open({ ...options, system, settings, scales, ...operator })

@@ -7,7 +7,7 @@ import { QueueReader } from '../../../helpers/readers.ts'
 import { sharedNowMs } from '../../chaos/events.ts'
 import { pause } from '../../chaos/topics.ts'
 import type { Cluster } from '../../lastingFaults/cluster.ts'
-import { CLUSTER, operatorProfile } from '../../production/definition.ts'
+import { CLUSTER } from '../../production/definition.ts'
 import { asOperator, runAsOperator } from '../../production/environment.ts'
 import { type Application, type Applications, START_MS } from './applications.ts'
 import { holdsLeases } from './clients.ts'
@@ -106,6 +106,6 @@ async function countDeadLetters(
 /** Resolves to a command's output. Rejects if it fails. */
 async function mqadmin({ directory }: Cluster, line: string): Promise<string> {
   const log = resolve(directory, 'mqadmin.log')
-  await runAsOperator(`${operatorProfile()}\n{ mqadmin ${line}; } >'${log}' 2>&1`)
+  await runAsOperator(`{ mqadmin ${line}; } >'${log}' 2>&1`)
   return readFile(log, 'utf8')
 }

@@ -5,13 +5,7 @@ import { sharedNowMs } from '../../chaos/events.ts'
 import { MEMBERS_BY_GROUP } from '../../chaos/systems.ts'
 import { pause } from '../../chaos/topics.ts'
 import type { Cluster } from '../../lastingFaults/cluster.ts'
-import {
-  CLUSTER,
-  FIRST_GROUP,
-  operatorProfile,
-  SECOND_GROUP,
-  THIRD_GROUP
-} from '../../production/definition.ts'
+import { CLUSTER, FIRST_GROUP, SECOND_GROUP, THIRD_GROUP } from '../../production/definition.ts'
 import { runAsOperator } from '../../production/environment.ts'
 
 /** Longer than the clients' route poll of 30 s. */
@@ -66,9 +60,7 @@ async function killLeader(cluster: Cluster, group: string): Promise<void> {
 async function repeat(cluster: Cluster, line: string): Promise<void> {
   const loop = `until mqadmin ${line}; do sleep 2; done`
   record(cluster, line)
-  await runAsOperator(
-    `${operatorProfile()}\ntimeout ${COMMAND_SECONDS} sh -c '${loop}' >>'${logOf(cluster)}' 2>&1`
-  )
+  await runAsOperator(`timeout ${COMMAND_SECONDS} sh -c '${loop}' >>'${logOf(cluster)}' 2>&1`)
 }
 
 function logOf({ directory }: Cluster): string {
