@@ -47,7 +47,15 @@ import { requirements } from './requirements.ts'
 const HEARTBEAT_WINDOW_MS = 35_000
 
 type Opened =
-  'platform' | 'logger' | 'config' | 'secrets' | 'server' | 'client' | 'address' | 'storeHost'
+  | 'platform'
+  | 'logger'
+  | 'config'
+  | 'secrets'
+  | 'server'
+  | 'client'
+  | 'address'
+  | 'internalAddress'
+  | 'storeHost'
 
 /** Everything that `openWith` prepares for a broker. */
 export interface BrokerParts extends Pick<CoreContext, Opened> {
@@ -90,8 +98,9 @@ export abstract class CoreBroker implements ClusterContext, ConsumeContext {
   readonly registration: Registration
   readonly admission: MemberAdmission = new MemberAdmission(this)
   readonly members: MemberLinks
-  readonly address: string
-  readonly storeHost: Buffer
+  address: string
+  readonly internalAddress: string
+  storeHost: Buffer
   readonly member: Member
   readonly #beganMs: number
   readonly #clientTracking: Feature
@@ -109,6 +118,7 @@ export abstract class CoreBroker implements ClusterContext, ConsumeContext {
     this.server = parts.server
     this.client = parts.client
     this.address = parts.address
+    this.internalAddress = parts.internalAddress
     this.storeHost = parts.storeHost
     this.members = new MemberLinks(parts)
     this.#beganMs = platform.clock.monotonicMs()

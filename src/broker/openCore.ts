@@ -130,8 +130,9 @@ export async function openWith<Made extends CoreBroker>(
     logger,
     host: settings.listenHost === '0.0.0.0' ? undefined : settings.listenHost,
     port: settings.listenPort,
-    secondPort:
-      settings.listenPort > VIP_PORT_OFFSET ? settings.listenPort - VIP_PORT_OFFSET : undefined,
+    morePorts: [settings.listenPort - VIP_PORT_OFFSET, values.formerListenPort].filter(
+      port => port > 0
+    ),
     supervised: true,
     memory: platform.memory,
     limits: { ...serverLimitsOn(platform), idleMs: settings.idleMs }
@@ -142,11 +143,13 @@ export async function openWith<Made extends CoreBroker>(
     if (settings.listenPort === 0) await server.start()
     const port = settings.listenPort === 0 ? server.port : settings.listenPort
     const address = hostText({ address: settings.publicHost, port })
-    const shared = { platform, logger, client, address }
+    const internalAddress = hostText({ address: settings.internalHost, port })
+    const shared = { platform, logger, client, address, internalAddress }
+    const addresses = { brokerAddress: address, internalAddress }
     const broker = await create({
       ...shared,
       settings,
-      openStore: role => openStoreFor(config, platform, logger, address, role, options),
+      openStore: role => openStoreFor(config, platform, logger, addresses, role, options),
       partsWith: async store => ({
         ...shared,
         config,
@@ -175,12 +178,33 @@ export async function openWith<Made extends CoreBroker>(
     // The broker has applied settings of its cluster.
     if (config.version.counter > 0) configure()
     config.onChange(configure)
+    config.onChange(changed => {
+      if (!changed.includes('brokerIP1') && !changed.includes('listenPort')) return
+      void advertise(broker)
+      addresses.brokerAddress = broker.address
+    })
     return broker
   } catch (error) {
     await server.stop()
     await client.close()
     throw error
   }
+}
+
+/**
+ * Applies a new `brokerIP1` or `listenPort`. The new port may be one that a container publishes for
+ * the old one, or be meant to replace it, so both are open.
+ */
+async function advertise(broker: CoreBroker): Promise<void> {
+  const { config, platform, logger, server } = broker
+  const port = config.settings.listenPort || server.port
+  const address = hostText({ address: config.settings.publicHost, port })
+  logger.info('Advertised address changed', { address, before: broker.address })
+  broker.address = address
+  void server.listenAlso(port)
+  broker.registration.addressChanged(address)
+  const storeHost = encodeHost(await storeAddress(config, platform, logger), port)
+  if (broker.address === address) broker.storeHost = storeHost
 }
 
 /** Returns the platform with the broker's budget, which includes the pool of free blocks. */
@@ -247,11 +271,15 @@ function openStoreFor(
   config: LiveConfig,
   platform: Platform,
   logger: Logger,
-  brokerAddress: string,
+  addresses: { readonly brokerAddress: string; readonly internalAddress: string },
   { follows = false, coreOnly = false, beforeFatal }: StoreRole,
   options: CoreOptions
 ): Promise<WritableStore> {
   const { settings, values } = config
+  // Members may use another interface than clients.
+  const isBound = settings.peers.some(
+    ({ id, host }) => id === settings.selfId && host === settings.listenHost
+  )
   return openStore({
     platform,
     logger,
@@ -279,7 +307,9 @@ function openStoreFor(
       flushIntervalMs: settings.flushIntervalMs,
       warmSegments: values.warmMapedFileEnable,
       preferredLeaderId: settings.preferredLeaderId,
-      brokerAddress,
+      brokerAddress: addresses.brokerAddress,
+      addresses: () => addresses,
+      listenHost: isBound ? settings.listenHost : undefined,
       tailCacheBytes: values.tailCacheBytes,
       snapshotBytesPerSecond: values.snapshotBytesPerSecond,
       electionTimeoutMs: values.raftElectionTimeoutMillis,

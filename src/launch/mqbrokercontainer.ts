@@ -110,7 +110,6 @@ await main(async () => {
       logger,
       host,
       port,
-      secondPort: undefined,
       limits: serverLimitsOn(withMemoryBudget(platform, 'nameServer', OWN_MEMORY_BYTES))
     })
     server.handle(RequestCode.ADD_BROKER, (request, connection) =>

@@ -217,6 +217,7 @@ function readRegistration(
     brokerAddr: name('brokerAddr'),
     brokerId,
     haServerAddr: optionalName('haServerAddr') ?? '',
+    internalAddr: optionalName('internalAddr') ?? undefined,
     leaderAddress: optionalName('leaderAddress'),
     isRelayed: header.relayed === true,
     forwards: header.topicChanges !== undefined && header.slave !== true,

@@ -1,6 +1,8 @@
 import {
+  type BrokerData,
   isReadOnly,
   LanguageCode,
+  OWN_LANGUAGE,
   type RemotingCommand,
   RequestCode,
   type RequestOf,
@@ -17,6 +19,7 @@ import {
   allTopics,
   clusterInfo,
   hasStaleReports,
+  internalAddrsOf,
   routeOf,
   systemTopics,
   topicsOfCluster,
@@ -55,6 +58,12 @@ export function routeHandlers(context: NameServerContext): NameServerHandlers {
 
   const listsEnabled = (): boolean => config.values.enableTopicList
 
+  /** RocketMQ's clients get RocketMQ's fields only. */
+  const internal = (language: number, listed: Iterable<BrokerData>): { internalAddrs?: string } => {
+    const internalAddrs = language === OWN_LANGUAGE ? internalAddrsOf(table, listed) : undefined
+    return internalAddrs === undefined ? {} : { internalAddrs }
+  }
+
   const route = ({ header, language }: RequestOf<'GET_ROUTEINFO_BY_TOPIC'>): RemotingCommand => {
     const { topic, leadersOnly = false, canRepeat = false } = header
     // Clients keep their last route after this error.
@@ -73,7 +82,12 @@ export function routeHandlers(context: NameServerContext): NameServerHandlers {
       supportActingMaster: config.values.supportActingMaster
     })
     const fields = canRepeat ? { canRepeat, hasStaleReports: hasStaleReports(context, topic) } : {}
-    if (body !== null) return responseTo(RequestCode.GET_ROUTEINFO_BY_TOPIC, fields, body)
+    if (body !== null)
+      return responseTo(
+        RequestCode.GET_ROUTEINFO_BY_TOPIC,
+        { ...fields, ...internal(language, body.brokerDatas) },
+        body
+      )
     return response(ResponseCode.TOPIC_NOT_EXIST, `${NO_ROUTE}${topic}${NO_ROUTE_HINT}`)
   }
 
@@ -139,7 +153,9 @@ export function routeHandlers(context: NameServerContext): NameServerHandlers {
     GET_BROKER_CLUSTER_INFO: request => {
       const awaitedGroups = warmUp.awaitedGroups()
       const extension = awaitedGroups.size > 0 && { awaitedGroups }
-      return responseTo(request, {}, { ...clusterInfo(table), ...extension })
+      const info = clusterInfo(table)
+      const fields = internal(request.language, info.brokerAddrTable.values())
+      return responseTo(request, fields, { ...info, ...extension })
     },
     GET_ALL_TOPIC_LIST_FROM_NAMESERVER: () =>
       list(config.values.enableAllTopicList, () => allTopics(table)),

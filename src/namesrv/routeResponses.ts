@@ -157,6 +157,21 @@ function deadAddressOf({ table, holders }: NameServerContext, brokerName: string
     : former
 }
 
+/** Returns the `internalAddrs` of a response with these groups; undefined if there are none. */
+export function internalAddrsOf(
+  table: RouteTable,
+  listed: Iterable<BrokerData>
+): string | undefined {
+  const pairs: string[] = []
+  for (const { brokerName, brokerAddrs } of listed)
+    for (const { brokerId, brokerAddr, internalAddr } of table.groups
+      .get(brokerName)
+      ?.members.values() ?? [])
+      if (internalAddr !== undefined)
+        pairs.push(`${brokerAddrs.get(brokerId) ?? brokerAddr} ${internalAddr}`)
+  return pairs.join(';') || undefined
+}
+
 export function clusterInfo(table: RouteTable): ClusterInfo {
   const info = ClusterInfo.of()
   for (const group of table.groups.values()) {

@@ -329,6 +329,7 @@ export class RouteTable {
     member.seenMs = nowMs
     member.heartbeatTimeoutMs = registration.heartbeatTimeoutMs ?? BROKER_TIMEOUT_MS
     member.filterServers = registration.filterServers
+    if (registration.isRelayed !== true) member.internalAddr = registration.internalAddr
     member.forwards = registration.forwards
     member.quorum = registration.quorum
     group.members.set(brokerId, member)

@@ -26,6 +26,8 @@ export interface Registration {
   readonly brokerAddr: string
   readonly brokerId: number
   readonly haServerAddr: string
+  /** Address of a LedgerMQ broker for other servers, if it is not `brokerAddr`. */
+  readonly internalAddr?: string | undefined
   /** `leaderAddress` of a LedgerMQ broker; null if it has none. */
   readonly leaderAddress: string | null
   /** Id of a LedgerMQ broker's log, the same on all members of its group. */
@@ -70,6 +72,7 @@ export interface Member {
   connection: Connection | null
   filterServers: readonly string[]
   /** As in its registration. */
+  internalAddr?: string | undefined
   forwards?: boolean | undefined
   quorum?: number | undefined
 }

@@ -45,6 +45,7 @@ export { MemoryShare } from './memory/memoryShare.ts'
 export { MemoryReservation } from './memory/reservation.ts'
 export { StallDetector } from './memory/stallDetector.ts'
 export {
+  type BrokerAddresses,
   type ConnectOptions,
   type Listener,
   type ListenOptions,

@@ -83,6 +83,8 @@ export interface ConnectOptions {
   timeoutMs: number
   /** Timeout for TLS, which replaces `timeoutMs` when TCP is connected, ms. */
   handshakeTimeoutMs?: number
+  /** Resolves to the address that replaces `host` and `port`. `timeoutMs` then starts again. */
+  via?: Promise<{ readonly address: string; readonly port: number }> | undefined
   /** The client for which the connection is opened. A header of the PROXY protocol announces it. */
   client?: { readonly address: string; readonly port: number } | undefined
   /**
@@ -90,6 +92,20 @@ export interface ConnectOptions {
    * settings enable it. Other callers pass their own settings.
    */
   tls?: boolean | TlsSettings
+}
+
+/** The internal addresses of brokers, by their advertised ones. All are `host:port`. */
+export interface BrokerAddresses {
+  /** Records a broker's addresses. A member of the own group is tried at the internal one first. */
+  add(advertised: string, internal: string, isMember: boolean): void
+  /** Records the `internalAddrs` of a name server's response. */
+  addListed(pairs: string): void
+  /** Returns undefined unless the broker has a different internal address. */
+  internalOf(advertised: string): string | undefined
+  /** Returns `ConnectOptions.via` for a connection to that broker. Never rejects. */
+  choose(advertised: string, network: Network): ConnectOptions['via']
+  /** Resolves to whether the broker that advertises `advertised` responds at `address`. */
+  leadsTo(address: string, advertised: string, network: Network): Promise<boolean>
 }
 
 /** Access to the network. TCP_NODELAY is always set. */
@@ -109,6 +125,8 @@ export interface Network {
    * lookups are slow or fail.
    */
   addressOf(host: string): Promise<string>
+  /** Absent in applications, which use advertised addresses only. */
+  readonly brokerAddresses?: BrokerAddresses | undefined
 }
 
 /** Returns the network with these settings for all its ports and connections. */
@@ -127,6 +145,7 @@ export function withTls(network: Network, tls: TlsSettings): Network {
  */
 export function withClientTls(network: Network, tls: () => TlsSettings): Network {
   return {
+    brokerAddresses: network.brokerAddresses,
     listen: (options, onConnection) => network.listen(options, onConnection),
     connect: options =>
       network.connect(options.tls === true ? { ...options, tls: tls() } : options),

@@ -47,6 +47,21 @@ export function parseHostText(text: string): Host | null {
   return address === '' ? null : { address, port: Number(port) }
 }
 
+/** Returns whether the text is an IP address. */
+export function isNumeric(host: string): boolean {
+  try {
+    encodeAddress(host)
+    return true
+  } catch {
+    return false
+  }
+}
+
+/** Returns whether the text is an IP address or a host name, without a port; or empty. */
+export function isHost(text: string): boolean {
+  return /^[\w.-]{0,253}$/.test(text) || isNumeric(text)
+}
+
 /** 4 or 16 bytes. */
 export function encodeAddress(address: string): Buffer {
   const plain = address.replace(/%.*$/, '')

@@ -182,7 +182,7 @@ export class ProxyServer {
     await this.#server.start({
       admission,
       logger: this.#options.logger,
-      host: undefined,
+      host: this.#options.settings.bindAddress || undefined,
       port: this.#options.settings.grpcServerPort,
       tls: this.#options.tls,
       connectionsMax: this.#connectionsMax + (admission === null ? 0 : OPENING_MIN),

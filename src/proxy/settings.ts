@@ -59,6 +59,8 @@ const schema = z.object({
   maxUserPropertySize: whole.default(16 * 1024),
   /** Maximum delay of a delayed message, ms; 0 or less for no limit. */
   maxDelayTimeMills: whole.default(86_400_000),
+  /** LedgerMQ's own: address on which both ports are opened; empty for all. */
+  bindAddress: z.string().default(''),
   /** Port for gRPC clients. */
   grpcServerPort: port.default(8081),
   /** Port for clients of the remoting protocol. */

@@ -169,6 +169,10 @@ export interface RaftOptions {
   rankReasons?: RankReasons
   /** Address for clients, advertised to the other members. */
   brokerAddress: string
+  /** Returns the current `brokerAddress`, and the address that members prefer to it. */
+  addresses?: () => { readonly brokerAddress: string; readonly internalAddress: string }
+  /** Address on which this node's port is opened; undefined for all. */
+  listenHost?: string | undefined
   /** Last entry in the state machine's saved state. */
   appliedIndex: number
   /** Later than `appliedIndex` if the entries up to here are replayed only for indexes. */

@@ -7,7 +7,13 @@ import {
   type MemoryShare,
   type Network
 } from '../platform/index.ts'
-import { parseHostText, type RemotingCommand } from '../protocol/index.ts'
+import {
+  declarations,
+  parseHostText,
+  type RemotingCommand,
+  RequestCode,
+  responseHeader
+} from '../protocol/index.ts'
 import { SocketConnection } from './connection.ts'
 import { Endpoint } from './endpoint.ts'
 import { RemotingError } from './errors.ts'
@@ -116,7 +122,14 @@ export class RemotingClient {
     timeout: RequestTimeout
   ): Promise<RemotingCommand> {
     return new Promise((resolve, reject) => {
-      this.call(address, command, timeout, new PromiseReceiver(resolve, reject))
+      const known = this.#options.network.brokerAddresses
+      const learn = (response: RemotingCommand): void => {
+        const { internalAddrs } = responseHeader(RequestCode.GET_BROKER_CLUSTER_INFO, response)
+        if (internalAddrs !== undefined) known?.addListed(internalAddrs)
+        resolve(response)
+      }
+      const receive = known && declarations.get(command.code)?.routes ? learn : resolve
+      this.call(address, command, timeout, new PromiseReceiver(receive, reject))
     })
   }
 
@@ -207,9 +220,11 @@ export class RemotingClient {
       return new RemotingError('LMQ_BAD_ADDRESS', `"${address}" is not an address: use host:port`)
     }
     const timeoutMs = this.#options.connectTimeoutMs ?? CONNECT_TIMEOUT_MS
-    const socket = this.#options.network.connect({
+    const { network } = this.#options
+    const socket = network.connect({
       host: host.address,
       port: host.port,
+      via: network.brokerAddresses?.choose(address, network),
       timeoutMs,
       client,
       tls: true

@@ -1,5 +1,6 @@
 export { RemotingClient } from './client.ts'
 export { RemotingError, type RemotingErrorCode } from './errors.ts'
+export { hiddenAt, withInternalAddresses } from './internalAddresses.ts'
 export { type FailedAt, KeptSendBacks } from './keptSendBacks.ts'
 export { inputLimit, serverLimitsOn } from './limits.ts'
 export { fieldBytes, tryReserveRelayed } from './relayMemory.ts'

@@ -41,11 +41,8 @@ export interface RemotingServerOptions {
   host?: string | undefined
   /** Port; 0 for any free one. */
   port: number
-  /**
-   * Another port with the same service. If another program has it, the server starts without it and
-   * takes it once it is free.
-   */
-  secondPort?: number | undefined
+  /** Other ports with the same service; see `listenAlso`. */
+  morePorts?: readonly number[]
   /** Whether its ports outlive this process if it has a supervisor. */
   supervised?: boolean
   /** The budget whose shares `connections`, `input` and `output` count this server's memory. */
@@ -64,8 +61,8 @@ export class RemotingServer {
   readonly #endpoint: Endpoint
   readonly #anonymous = new AnonymousConnections<OwnedConnection>()
   #listener: Listener | null = null
-  #secondListener: Promise<Listener | null> = Promise.resolve(null)
-  #secondRetry: Timer | null = null
+  /** By port. */
+  readonly #more = new Map<number, { listener: Promise<Listener | null>; retry?: Timer }>()
   #stopping = false
 
   constructor(options: RemotingServerOptions) {
@@ -158,10 +155,16 @@ export class RemotingServer {
    */
   async start(): Promise<void> {
     if (this.#listener !== null) return
-    const { port, secondPort } = this.#options
+    const { port, morePorts = [] } = this.#options
     this.#listener = await this.#listenAt(port, BIND_RETRY_MS)
     this.#endpoint.start()
-    if (secondPort !== undefined) await this.#listenOnSecondPort(secondPort, true)
+    for (const other of morePorts) await this.listenAlso(other)
+  }
+
+  /** Opens another port of a started server. If a program has it, it is taken once it is free. */
+  async listenAlso(port: number): Promise<void> {
+    if (port !== this.port && !this.#more.has(port) && !this.#stopping)
+      await this.#listenOnSecondPort(port, true)
   }
 
   #listenAt(port: number, bindRetryMs: number): Promise<Listener> {
@@ -174,18 +177,19 @@ export class RemotingServer {
 
   async #listenOnSecondPort(port: number, isFirst: boolean): Promise<void> {
     const { clock, logger } = this.#options
-    this.#secondRetry = null
-    this.#secondListener = this.#listenAt(port, 0).catch(error => {
+    const listener = this.#listenAt(port, 0).catch(error => {
       const reason = reasonOf(error)
       if (isFirst)
         logger.warn('LMQ7040: Second port for clients unavailable, retrying', { port, reason })
       return null
     })
-    if ((await this.#secondListener) !== null || this.#stopping) return
-    this.#secondRetry = clock.after(
+    this.#more.set(port, { listener })
+    if ((await listener) !== null || this.#stopping) return
+    const retry = clock.after(
       SECOND_PORT_RETRY_MS,
       () => void this.#listenOnSecondPort(port, false)
     )
+    this.#more.set(port, { listener, retry })
   }
 
   /**
@@ -205,9 +209,11 @@ export class RemotingServer {
   async stop(): Promise<void> {
     if (this.#stopping || this.#listener === null) return
     this.#stopping = true
-    this.#secondRetry?.cancel()
-    const second = this.#secondListener.then(listener => listener?.close())
-    const listenersClosed = Promise.all([this.#listener.close(), second])
+    const more = [...this.#more.values()].map(async ({ listener, retry }) => {
+      retry?.cancel()
+      await (await listener)?.close()
+    })
+    const listenersClosed = Promise.all([this.#listener.close(), ...more])
     await this.#endpoint.endAll('server stopping', STOP_GRACE_MS)
     await listenersClosed
     this.#endpoint.stop()

@@ -131,7 +131,7 @@ t.test('a second port serves the same, and is waited for while another has it', 
   const fake = new FakeClock()
   const logger = new RecordingLogger()
   const other = await network.listen({ host: '127.0.0.1', port: secondPort }, () => {})
-  const server = await startServer(t, { secondPort, clock: fake, logger })
+  const server = await startServer(t, { morePorts: [secondPort], clock: fake, logger })
   t.match(logger.messages('warn'), [/^LMQ7040: Second port for clients unavailable, retrying/])
   await other.close()
   fake.advance(5_000)

@@ -9,6 +9,7 @@ import {
 } from '../../client/index.ts'
 import { pause, reasonOf } from '../../platform/index.ts'
 import { isReadOnly, isSlave, ResponseCode } from '../../protocol/index.ts'
+import { hiddenAt } from '../../remoting/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { diagnose, isDenied } from '../cli/diagnosis.ts'
 import { flag, value } from '../cli/options.ts'
@@ -51,6 +52,9 @@ interface Finding {
 const DAMAGE_CODE = /^LMQ(?:10(?:08|25|28|30|31|32|80)|20(?:13|18|20|25|26|31|80))$/
 const START_MEMBERS =
   'start the missing members with mqbroker, or restore their network. If most disks are lost: mqadmin raftRestore'
+/** For brokers that the name servers list, and that therefore ran moments ago. */
+const REACH_MEMBERS =
+  'start the broker with mqbroker, or restore its network. If it runs, set its brokerIP1 to an address that clients reach'
 const START_NAME_SERVER = 'start the name server with mqnamesrv, or restore its network'
 
 export const check = command({
@@ -130,6 +134,8 @@ async function findingsOf(context: CommandContext, cluster: string | null): Prom
   if (groups.size === 0)
     return [{ level: 2, text: 'no broker is registered', next: START_MEMBERS }, ...findings]
   const checks = [...groups.values()].map(group => checkGroup(context, group, listings, cluster))
+  const addresses = [...groups.values()].flatMap(group => [...group.addresses.values()])
+  checks.push(...addresses.map(address => checkAdvertised(context, address)))
   findings.push(...(await Promise.all(checks)).flat())
   if (groups.size === 1 || findings.some(({ level }) => level > 0)) return findings
   for (const name of new Set(Array.from(groups.values(), group => group.cluster))) {
@@ -137,6 +143,15 @@ async function findingsOf(context: CommandContext, cluster: string | null): Prom
     findings.push(...(await compareSettings(context, members)))
   }
   return findings
+}
+
+/** Reports a broker that this command reaches only at its internal address, which clients lack. */
+async function checkAdvertised({ platform }: CommandContext, address: string): Promise<Finding[]> {
+  const internal = await hiddenAt(platform.network, address)
+  if (internal === null) return []
+  const text = `the broker at ${internal} advertises ${address} (brokerIP1), which does not lead to it from here`
+  const next = `if clients fail too, mqadmin updateBrokerConfig -b ${internal} -k brokerIP1 -v HOST`
+  return [{ level: 1, text, next }]
 }
 
 /** Names the settings in which our leaders differ. That is no warning: it may be intended. */
@@ -311,7 +326,7 @@ async function evaluateWithoutStatus(
   const isRocketmq = (reason: unknown): boolean =>
     isRejection(reason, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
   if (!reasons.some(isRocketmq))
-    return [await diagnosed(context, { level: 2, text: message, next: START_MEMBERS })]
+    return [await diagnosed(context, { level: 2, text: message, next: REACH_MEMBERS })]
   if (!isRocketmq(failures.get(addresses.get(0) ?? '')))
     return [...findings, { level: 2, text: `${brokerName} (RocketMQ) has no master` }]
   if (findings.some(({ level }) => level > 0)) return [...findings]
@@ -337,8 +352,10 @@ async function checkBroker(context: CommandContext, address: string): Promise<Fi
     info = await context.admin.brokers.runtimeInfo(address)
   } catch (error) {
     const reason = reasonOf(error)
-    const text = reason.includes(address) ? reason : `${address} rejected the request: ${reason}`
-    return [await diagnosed(context, { level: 1, text })]
+    const failure = reason.includes(address)
+      ? { text: reason, next: REACH_MEMBERS }
+      : { text: `${address} rejected the request: ${reason}` }
+    return [await diagnosed(context, { level: 1, ...failure })]
   }
   const findings: Finding[] = []
   for (const [key, text] of info) {

@@ -215,8 +215,10 @@ export const platformCodes: LogCodes = {
   },
   LMQ7040: {
     level: 'warn',
-    summary: 'The second client port (VIP channel) is in use; the server retries every 5 s.',
-    remedy: 'Free the port if clients use `vipChannelEnabled`. Otherwise no action is needed.'
+    summary:
+      'A further client port is in use: the VIP channel, `formerListenPort`, or a `listenPort` that was set at run time. The server retries every 5 s.',
+    remedy:
+      'Free the port if clients use it, as they do with `vipChannelEnabled`. Otherwise no action is needed.'
   },
   LMQ7041: {
     level: 'warn',

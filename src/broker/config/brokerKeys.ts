@@ -15,7 +15,7 @@ export const brokerKeys = {
   namesrvAddr: stringKey('', 'now', 'Name servers, host:port separated by ";".'),
   brokerIP1: stringKey(
     '',
-    'start',
+    'now',
     'Address advertised to clients; default: bindAddress if set, else the host of this member in dLegerPeers, else an address of this machine.'
   ),
   brokerIP2: stringKey(

@@ -2,6 +2,7 @@ import type { Platform } from '../../platform/index.ts'
 import {
   ConfigError,
   compareText,
+  isHost,
   isWithoutEffect,
   type ParsedConfig,
   parseValue
@@ -188,8 +189,18 @@ export class LiveConfig {
       else if (spec.effect === 'first') result.atFirstStart.push(name)
       else if (isWithoutEffect(spec, parsed.value)) result.withoutEffect.push(name)
     }
+    const host = result.changed.get('brokerIP1') ?? ''
+    if (!isHost(host))
+      problems.push(`brokerIP1 = ${host}: use an IP address or a host name, without a port`)
     if (problems.length > 0) throw new ConfigError(problems)
     if (changes.length === 0) return result
+    if (result.changed.has('listenPort') && !result.changed.has('formerListenPort')) {
+      const former = this.values.formerListenPort || this.values.listenPort
+      const kept = result.changed.get('listenPort') === String(former) ? 0 : former
+      changes.push(['formerListenPort', kept])
+      result.changed.set('formerListenPort', String(kept))
+      this.#inEffect.formerListenPort = kept
+    }
     this.#apply(changes)
     if (result.applied.length > 0) for (const listener of this.#listeners) listener(result.applied)
     return result
@@ -202,7 +213,14 @@ export class LiveConfig {
     Object.assign(this.values, next)
     const live = changes.filter(([name]) => keySpec(name)?.effect === 'now')
     Object.assign(this.#inEffect, Object.fromEntries(live))
-    this.settings = compileSettings(this.#inEffect, this.#platform)
+    // These derive from `brokerIP1` and `listenPort`, but keep their value until a restart.
+    const { peers, httpPort, internalHost } = this.settings
+    this.settings = {
+      ...compileSettings(this.#inEffect, this.#platform),
+      peers,
+      httpPort,
+      internalHost
+    }
     this.#shared = null
     this.version.counter++
     this.version.timestampMs = this.#platform.clock.wallMs()

@@ -12,6 +12,13 @@ export const ownKeys = {
     'now',
     'host:port of a load balancer or virtual IP that routes to this group’s leader; name servers advertise it to clients. Empty: the leader’s own address.'
   ),
+  formerListenPort: intKey(
+    0,
+    'start',
+    'The listenPort from before a change at run time. It stays open, because a container’s published port may lead to it. 0: none.',
+    0,
+    65_535
+  ),
   reportedVersion: enumKey(
     ['V4_9_8', 'V5_3_3', 'V5_5_0'],
     'V5_5_0',

@@ -2,10 +2,10 @@ import type { MemberTls, Platform } from '../../platform/index.ts'
 import {
   ConfigError,
   type Credentials,
-  encodeAddress,
   type InitialUser,
   initialUsers,
-  innerCredentials
+  innerCredentials,
+  isNumeric
 } from '../../protocol/index.ts'
 import { parseDelayLevels } from './delayLevels.ts'
 import { followerBrokerId, type PeerAddress, parsePeers } from './peers.ts'
@@ -32,6 +32,8 @@ export interface Settings {
    * resolved.
    */
   readonly storeAddress: string
+  /** Host at which other servers reach `listenPort` without `brokerIP1`. */
+  readonly internalHost: string
   /** Host in `haServerAddr`, at which other members reach a master or slave. */
   readonly haHost: string
   /** `haMasterAddress` as host:port; null to query the name servers. */
@@ -124,22 +126,21 @@ function localHost(platform: Platform): string {
   )
 }
 
-/** Returns the default of `brokerIP1`: the host that the configuration gives this broker. */
+const ALL_INTERFACES = ['', '0.0.0.0', '::']
+
+/** Returns the host that the configuration gives this broker besides `brokerIP1`. */
 function ownHost(values: ConfigValues, platform: Platform): string {
-  if (!['', '0.0.0.0', '::'].includes(values.bindAddress)) return values.bindAddress
   const peers = values.enableDLegerCommitLog ? parsePeers(values.dLegerPeers) : []
   const self = typeof peers === 'string' ? null : peers.find(({ id }) => id === values.dLegerSelfId)
-  // RocketMQ's samples list 127.0.0.1, and still serve clients on other machines.
-  return self == null || UNROUTABLE_HOST.test(self.host) ? localHost(platform) : self.host
+  const hosts = [values.bindAddress, self?.host ?? values.brokerIP2]
+  return hosts.find(host => !ALL_INTERFACES.includes(host)) ?? localHost(platform)
 }
 
-function isNumeric(host: string): boolean {
-  try {
-    encodeAddress(host)
-    return true
-  } catch {
-    return false
-  }
+/** Returns the default of `brokerIP1`. */
+function advertisedHost(values: ConfigValues, platform: Platform): string {
+  const host = ownHost({ ...values, brokerIP2: '' }, platform)
+  // RocketMQ's samples list 127.0.0.1, and still serve clients on other machines.
+  return host !== values.bindAddress && UNROUTABLE_HOST.test(host) ? localHost(platform) : host
 }
 
 function isAddress(text: string): boolean {
@@ -291,7 +292,7 @@ export function compileSettings(values: ConfigValues, platform: Platform): Setti
   const brokerName = values.brokerName || (grouped ? raftGroup : hostName(platform))
   checkName('brokerName', brokerName, problems)
   checkName('brokerClusterName', values.brokerClusterName, problems)
-  const publicHost = values.brokerIP1 !== '' ? values.brokerIP1 : ownHost(values, platform)
+  const publicHost = values.brokerIP1 !== '' ? values.brokerIP1 : advertisedHost(values, platform)
   const haHost = values.brokerIP2 !== '' ? values.brokerIP2 : publicHost
   const selfId = grouped ? values.dLegerSelfId : part === 'slave' ? `s${values.brokerId}` : 'n0'
   const peers = members(values, { id: selfId, host: haHost, port: haPort(values) }, problems)
@@ -313,6 +314,7 @@ export function compileSettings(values: ConfigValues, platform: Platform): Setti
     brokerName,
     publicHost,
     storeAddress: isNumeric(publicHost) ? publicHost : localHost(platform),
+    internalHost: ownHost(values, platform),
     haHost,
     masterAddress: masterAddress(values, problems),
     listenHost: values.bindAddress,

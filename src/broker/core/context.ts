@@ -42,8 +42,10 @@ export interface CoreContext {
   readonly gate: Gate
   readonly admission: Admission
   readonly audit: Audit
-  /** `brokerIP1:port`, as clients and name servers know it. */
+  /** `brokerIP1:port`, as clients and name servers know it. It can change at run time. */
   readonly address: string
+  /** `host:port` at which other servers reach this broker without `address`. */
+  readonly internalAddress: string
   /** `address` as 8 or 20 bytes: the store host of messages. */
   readonly storeHost: Buffer
   /**

@@ -19,6 +19,7 @@ import {
   type TlsSettings,
   trustLoadBalancers
 } from '../../platform/index.ts'
+import { withInternalAddresses } from '../../remoting/index.ts'
 import { javaProperties } from './javaProperties.ts'
 import { readTlsSettings } from './tlsSettings.ts'
 
@@ -123,7 +124,7 @@ export function openLogging(environment: Environment): Logging {
  * @throws Error that explains an invalid setting.
  */
 export function localPlatform(logger?: Logger): Platform {
-  return createRealPlatform(tlsOfEnvironment(), logger)
+  return withInternalAddresses(createRealPlatform(tlsOfEnvironment(), logger))
 }
 
 /**
@@ -139,7 +140,7 @@ export async function serverPlatform(logger: Logger): Promise<Platform> {
   if (loadBalancers.length > 0)
     findSupervisor()?.send({ type: 'loadBalancers', addresses: loadBalancers })
   limitConnectionsByAddress(connectionsPerAddress, logger, unlimitedAddresses)
-  return createRealPlatform(tls, logger)
+  return withInternalAddresses(createRealPlatform(tls, logger))
 }
 
 /** @throws Error that explains an invalid setting. */

@@ -41,14 +41,19 @@ export function reportFallbackBrokers(broker: Broker, clock: Clock, supervisor: 
   })
 }
 
-/** Returns the leader first, then the other voters to which this member is connected. */
+/** Returns the connected voters, the leader first: at their internal addresses, then the others. */
 function fallbackBrokersOf(broker: Broker, tls: TlsSettings): FallbackBrokers {
   const { store, secrets } = broker
   const { selfId, leaderId, members } = store.raft.status()
   const others = members
     .filter(({ id, role, connected }) => id !== selfId && role === 'voter' && connected)
     .sort((a, b) => Number(b.id === leaderId) - Number(a.id === leaderId))
-  const addresses = others.map(({ brokerAddress }) => brokerAddress).filter(text => text !== '')
+  const advertised = others.map(({ brokerAddress }) => brokerAddress)
+  const internal = advertised.map(text => broker.platform.network.brokerAddresses?.internalOf(text))
+  // Through tunnels on the loopback, all members may have the same internal address.
+  const addresses = [...internal, ...advertised].flatMap(text =>
+    text && text !== broker.internalAddress ? text : []
+  )
   const [relayKey = ''] = relayKeysOf(broker)
   const { connections, input, output } = broker.platform.memory.shares
   const memoryBytes = connections.limitBytes + inputLimit(input.limitBytes) + output.limitBytes

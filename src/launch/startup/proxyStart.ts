@@ -9,6 +9,7 @@ import {
   type TlsSettings
 } from '../../platform/index.ts'
 import { ProxyServer, type ProxySettings, parseProxySettings } from '../../proxy/index.ts'
+import { withInternalAddresses } from '../../remoting/index.ts'
 import { tlsOfEnvironment } from './environment.ts'
 import { assertPortsFree } from './settingOrigins.ts'
 
@@ -54,7 +55,7 @@ export async function openProxy(
     { setting: 'grpcServerPort', port: settings.grpcServerPort }
   ])
   logger.info('Proxy starting', { mode: settings.proxyMode, nameServers })
-  const { network } = createRealPlatform(tls)
+  const { network } = withInternalAddresses(createRealPlatform(tls))
   return new ProxyServer({
     nameServers,
     settings,

@@ -1,6 +1,7 @@
 import dns from 'node:dns'
 import net from 'node:net'
 import process from 'node:process'
+import type { ConnectOptions } from '../network.ts'
 import { AddressCache } from '../sockets/addressCache.ts'
 import { backgroundClock } from './realClock.ts'
 
@@ -39,8 +40,12 @@ export function cachedLookup(onOutdated?: (error: Error) => void): net.LookupFun
 }
 
 /** Opens a TCP connection, which fails if it turns out to lead to a former address of the host. */
-export function connectTo(host: string, port: number): net.Socket {
+export function connectTo(host: string, port: number, via?: ConnectOptions['via']): net.Socket {
   const lookup = cachedLookup(error => socket.destroy(error))
-  const socket: net.Socket = net.connect({ host, port, noDelay: true, lookup })
-  return socket
+  const socket: net.Socket = via ? new net.Socket() : net.connect({ host, port, lookup })
+  void via?.then(to => {
+    if (socket.writable) socket.connect({ host: to.address, port: to.port, lookup })
+    else socket.destroy()
+  })
+  return socket.setNoDelay()
 }

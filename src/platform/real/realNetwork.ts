@@ -129,7 +129,7 @@ export function createRealNetwork(
     },
 
     connect(options: ConnectOptions): Socket {
-      const raw = connectTo(options.host, options.port)
+      const raw = connectTo(options.host, options.port, options.via)
       if (isBackground) raw.unref()
       const server = `${options.host}:${options.port}`
       const encryption = encryptionOf(options.tls)
@@ -141,6 +141,10 @@ export function createRealNetwork(
           socket.destroy(connectTimeout({ ...options, timeoutMs }))
         )
       let deadline = limit(options.timeoutMs)
+      void options.via?.then(() => {
+        deadline.cancel()
+        if (!raw.destroyed) deadline = limit(options.timeoutMs)
+      })
       socket.onceSettled(isConnected => {
         deadline.cancel()
         if (isEncrypting && !isConnected && encryption?.settings.fallsBack === true)

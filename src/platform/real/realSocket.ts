@@ -100,7 +100,11 @@ export class RealSocket implements Socket {
     if (this.#waitsForTls) return
     const offered = this.#offered
     const opening = offered === null ? receiveBuffer : this.#detectTls(receiveBuffer, offered)
-    readInto(this.#socket, opening)
+    const socket = this.#socket
+    // A socket has no handle while `ConnectOptions.via` is pending.
+    if (socket.pending && !socket.connecting)
+      socket.once('connect', () => readInto(socket, opening))
+    else readInto(socket, opening)
     // Before more arrives, and after the receiver is complete.
     if (this.#received.length > 0) process.nextTick(fill, opening, this.#received)
   }

@@ -5,7 +5,13 @@ import { intKey, type Keys, keysNotSupported, keysWithoutEffect, stringKey } fro
  * files of brokers and name servers too.
  */
 export const nettyKeys = {
-  listenPort: intKey(10_911, 'start', 'Port for clients; 0 picks a free one.', 0, 65_535),
+  listenPort: intKey(
+    10_911,
+    'now',
+    'Port for clients; 0 picks a free one. A change at run time sets formerListenPort.',
+    0,
+    65_535
+  ),
   bindAddress: stringKey('0.0.0.0', 'start', 'Address on which the port is opened.'),
   serverChannelMaxIdleTimeSeconds: intKey(
     120,

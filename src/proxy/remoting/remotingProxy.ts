@@ -86,6 +86,7 @@ export class RemotingProxy {
       clock,
       network,
       logger,
+      host: settings.bindAddress || undefined,
       port: settings.remotingListenPort,
       memory: platform.memory,
       limits: {

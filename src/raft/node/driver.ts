@@ -91,6 +91,7 @@ export class Driver {
       platform:
         tls === undefined ? platform : { ...platform, network: withTls(platform.network, tls) },
       logger,
+      host: options.listenHost,
       port,
       timings,
       secret,

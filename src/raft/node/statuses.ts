@@ -30,7 +30,7 @@ export function peerStatuses(driver: Driver, options: RaftOptions): PeerStatus[]
 /** Returns all members of the current configuration. */
 export function memberStatuses(driver: Driver, options: RaftOptions): MemberStatus[] {
   const { core, transport, handshakes, watch, entryClock, lags } = driver
-  const { selfId, brokerAddress } = options
+  const { selfId } = options
   const peers = new Map(core.peerStatuses().map(peer => [peer.uid, peer]))
   const isLeader = core.role === 'leader'
   const { clock } = options.platform
@@ -48,7 +48,7 @@ export function memberStatuses(driver: Driver, options: RaftOptions): MemberStat
       uid,
       role,
       raftAddress,
-      brokerAddress: isSelf ? brokerAddress : (handshakes.addressOf(id) ?? member.brokerAddress),
+      brokerAddress: handshakes.addressOf(id) ?? member.brokerAddress,
       priority,
       connected:
         isSelf || (peer === undefined ? transport.connected(id, uid) : peer.state !== 'down'),

@@ -71,7 +71,9 @@ const helloTable = {
   /** Limit of the sender's memory share `state`. */
   stateBytes: ['uint64', 27],
   /** Lines `uid index term`: a committed entry that each disk is known to have had (R-D16). */
-  acknowledged: ['string', 28]
+  acknowledged: ['string', 28],
+  /** Address of the client port for members; '' if they have to use `brokerAddress`. */
+  internalAddress: ['string', 29]
 } as const
 
 /**
@@ -99,7 +101,10 @@ const pongTable = {
   /** As in the Hello, because a volume can be expanded while it is in use. */
   diskBytes: ['uint64', 2],
   /** `RaftOptions.settings`. Unlike a Hello, a pong is recent and goes only to members. */
-  settings: ['string', 3]
+  settings: ['string', 3],
+  /** As in the Hello, because `brokerIP1` can change at run time; '' from version 0.5.0. */
+  brokerAddress: ['string', 4],
+  internalAddress: ['string', 5]
 } as const
 
 /** What a member reports about itself each second. */

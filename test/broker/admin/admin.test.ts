@@ -563,8 +563,8 @@ t.test('settings', async t => {
     }
     t.equal(await remark('fileReservedTime=24\n'), null)
     t.equal(
-      await remark('brokerIP1=10.0.0.1\n'),
-      'brokerIP1: only read at startup, and this broker has no configuration file to save it in; start it with -c FILE'
+      await remark('brokerIP2=10.0.0.1\n'),
+      'brokerIP2: only read at startup, and this broker has no configuration file to save it in; start it with -c FILE'
     )
     t.equal(
       await remark('fileReservdTime=24\n'),

@@ -341,25 +341,25 @@ t.test('values change at run time, those of the start only wait for it', async t
   const result = config.update([
     ['maxMessageSize', '1024'],
     ['brokerPermission', '4'],
-    ['listenPort', '12000'],
+    ['httpPort', '12000'],
     ['noSuchKey', '1']
   ])
   t.strictSame(result, {
     applied: ['maxMessageSize', 'brokerPermission'],
-    atNextStart: ['listenPort'],
+    atNextStart: ['httpPort'],
     atFirstStart: [],
     withoutEffect: [],
     unknown: ['noSuchKey'],
     changed: new Map([
       ['maxMessageSize', '1024'],
       ['brokerPermission', '4'],
-      ['listenPort', '12000']
+      ['httpPort', '12000']
     ])
   })
   t.strictSame(reported, [['maxMessageSize', 'brokerPermission']])
   t.equal(config.values.maxMessageSize, 1_024)
   t.equal(config.settings.permission, 4)
-  t.equal(config.settings.listenPort, 10_911, 'the open port stays')
+  t.equal(config.settings.httpPort, 10_913, 'the open port stays')
   t.equal(config.version.counter, 1)
 })
 
@@ -385,8 +385,30 @@ t.test('how long messages are kept changes at run time, as in RocketMQ', async t
 t.test('a value that needs a restart is reported each time it is set', async t => {
   const config = load([])
   for (let i = 0; i < 2; i++)
-    t.strictSame(config.update([['listenPort', '12000']]).atNextStart, ['listenPort'])
-  t.strictSame(config.update([['listenPort', '10911']]).atNextStart, [], 'as it is now')
+    t.strictSame(config.update([['httpPort', '12000']]).atNextStart, ['httpPort'])
+  t.strictSame(config.update([['httpPort', '0']]).atNextStart, [], 'as it is now')
+})
+
+t.test('a new listenPort keeps the first one, and moves no other port', async t => {
+  const config = load([])
+  const { peers, httpPort } = config.settings
+  const saved = (port: string): string | undefined =>
+    config.update([['listenPort', port]]).changed.get('formerListenPort')
+  t.equal(saved('32911'), '10911')
+  t.has(config.settings, { listenPort: 32_911, peers, httpPort })
+  t.equal(saved('33911'), '10911', 'a container is published at another port')
+  t.equal(saved('10911'), '0')
+})
+
+t.test('brokerIP1 changes at run time, to a host only', async t => {
+  const config = load([])
+  for (const host of ['localhost', '2001:db8::5', '10.0.0.1']) {
+    config.update([['brokerIP1', host]])
+    t.equal(config.settings.publicHost, host)
+  }
+  for (const text of ['10.0.0.2:10911', 'tcp://docker', 'a b'])
+    t.throws(() => config.update([['brokerIP1', text]]), /use an IP address or a host name/)
+  t.equal(config.settings.publicHost, '10.0.0.1')
 })
 
 t.test('a change that is not allowed changes nothing', async t => {

@@ -205,7 +205,7 @@ t.test('UPDATE_BROKER_CONFIG', async t => {
     const response = await client.invoke(
       RequestCode.UPDATE_BROKER_CONFIG,
       null,
-      Buffer.from('defaultQueryMaxNum=33\nlistenPort=1\n')
+      Buffer.from('defaultQueryMaxNum=33\nhttpPort=1\n')
     )
     t.equal(response.code, ResponseCode.SUCCESS)
     t.ok(logger.messages('info').includes('Configuration changed until the next start'))

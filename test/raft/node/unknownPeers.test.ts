@@ -45,6 +45,7 @@ const HELLO: Hello = {
   diskBytes: 0,
   stateBytes: 0,
   acknowledged: '',
+  internalAddress: '',
   brokerAddress: '',
   incarnation: 1,
   configurationVersion: 0,
@@ -374,7 +375,7 @@ t.test('a member that does not read its replies loses its connection', async t =
   const inbound = new Inbound(createRealPlatform(), silentLogger, null, {
     hello: () => HELLO,
     peerTimeoutMs: () => 600_000,
-    report: () => ({ diskBytes: 0, settings: '' }),
+    report: () => ({ diskBytes: 0, settings: '', brokerAddress: '', internalAddress: '' }),
     checkHello: () => null,
     inboundDown: peerId => lost.push(peerId),
     frame: () => {},

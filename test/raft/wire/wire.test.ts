@@ -38,6 +38,7 @@ const reply: HelloReply = {
   diskBytes: 0,
   stateBytes: 0,
   acknowledged: '',
+  internalAddress: '',
   brokerAddress: '127.0.0.1:30911',
   incarnation: 12,
   configurationVersion: 4,

@@ -12,7 +12,10 @@ import type { Connection } from '../../../remoting/index.ts'
 import { acceptedKeysOf, knownKeysOf, memberKeyOf } from '../../core/members/keys.ts'
 import type { ClusterContext } from '../context.ts'
 
-type Needs = Pick<ClusterContext, 'address' | 'config' | 'gate' | 'platform' | 'secrets' | 'server'>
+type Needs = Pick<
+  ClusterContext,
+  'address' | 'internalAddress' | 'config' | 'gate' | 'platform' | 'secrets' | 'server'
+>
 
 const NONCE_BYTES = 16
 const RELAY_CHECK_MS = 1_000
@@ -47,7 +50,9 @@ export class MemberHandshakes {
   challenge(connection: Connection): RemotingCommand {
     const nonce = this.#broker.platform.random.bytes(NONCE_BYTES).toString('hex')
     this.#nonces.set(connection, nonce)
-    return responseTo(RequestCode.CHALLENGE, { __LMQ_NUMBER: nonce })
+    const { address, config } = this.#broker
+    const advertised = `${address} ${config.settings.leaderAddress ?? ''}`.trim()
+    return responseTo(RequestCode.CHALLENGE, { __LMQ_NUMBER: nonce, __LMQ_ADVERTISED: advertised })
   }
 
   /**
@@ -59,9 +64,13 @@ export class MemberHandshakes {
     this.#nonces.delete(connection)
     if (nonce === undefined) return null
     const { proof, relayProof, client } = parseIntroduction(request)
-    const { address, secrets } = this.#broker
+    const { address, internalAddress, secrets } = this.#broker
     const proven = (keys: string[], text: string): string =>
-      keys.find(each => isSameSecret(text, membershipProof(each, address, nonce, client))) ?? ''
+      keys.find(each =>
+        [address, internalAddress].some(own =>
+          isSameSecret(text, membershipProof(each, own, nonce, client))
+        )
+      ) ?? ''
     const key = proven(acceptedKeysOf(secrets), proof)
     if (client === null) {
       if (key === '') return null

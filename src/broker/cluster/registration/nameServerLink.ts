@@ -156,6 +156,7 @@ export class NameServerLink {
     if (!this.#isRegistered) return
     this.#isRegistered = false
     this.otherLog = null
+    this.#cached = null
     const { client, logger, requests } = this.#host
     const nameServer = this.address
     try {

@@ -70,6 +70,7 @@ export class Registration {
     client: RemotingClient
     /** `brokerIP1:port`. */
     address: string
+    internalAddress?: string
     brokerId: () => number
     /** Whether this node is a voter of its group. Others are in no route. */
     isMember: () => boolean
@@ -212,6 +213,14 @@ export class Registration {
   advertiseLeaderAddress(advertises: boolean): void {
     if (this.requests.advertisesLeaderAddress === advertises) return
     this.requests.advertisesLeaderAddress = advertises
+    this.registerNow()
+  }
+
+  /** Replaces this broker's address in the routes. Name servers reject two for one term. */
+  addressChanged(address: string): void {
+    if (address === this.requests.address) return
+    for (const nameServer of this.#nameServers) void nameServer.unregister()
+    this.requests.address = address
     this.registerNow()
   }
 

@@ -66,7 +66,9 @@ export class RegistrationRequests {
   readonly #config: LiveConfig
   readonly #store: Store
   readonly #term: () => LeaderTerm
-  readonly #address: string
+  /** The advertised address; see `Registration.addressChanged`. */
+  address: string
+  readonly #internalAddress: string | undefined
   readonly #brokerId: () => number
   readonly #texts = new WeakMap<
     TopicSettings,
@@ -93,6 +95,7 @@ export class RegistrationRequests {
     store: Store
     term: () => LeaderTerm
     address: string
+    internalAddress?: string
     brokerId: () => number
     uptimeMs?: () => number
   }) {
@@ -100,7 +103,8 @@ export class RegistrationRequests {
     this.#config = o.config
     this.#store = o.store
     this.#term = o.term
-    this.#address = o.address
+    this.address = o.address
+    this.#internalAddress = o.internalAddress
     this.#brokerId = o.brokerId
   }
 
@@ -207,7 +211,7 @@ export class RegistrationRequests {
 
   #identity(brokerId: number): FieldsOf<typeof RequestCode.UNREGISTER_BROKER> {
     const { brokerName, clusterName } = this.#config.settings
-    return { brokerName, brokerAddr: this.#address, clusterName, brokerId }
+    return { brokerName, brokerAddr: this.address, clusterName, brokerId }
   }
 
   #register(
@@ -232,6 +236,7 @@ export class RegistrationRequests {
       // RocketMQ's name servers do not read these fields.
       ...this.#logFields(),
       ...(leaderAddress === null || !this.advertisesLeaderAddress ? {} : { leaderAddress }),
+      ...(this.#internalAddress !== this.address && { internalAddr: this.#internalAddress }),
       ...(part === 'slave' ? { slave: true } : {}),
       haServerAddr: `${self.host}:${self.port}`,
       compressed,

@@ -16,6 +16,8 @@ export class ServingHost {
   readonly #broker: Needs
   /** Log position from which this member has stored all messages, while it leads. */
   #termPosition = Number.POSITIVE_INFINITY
+  /** The store host of the messages from that position on. */
+  #termHost: Buffer | null = null
   #leader: { readonly address: string | null; host: Buffer } | null = null
 
   constructor(broker: Needs) {
@@ -29,12 +31,14 @@ export class ServingHost {
 
   lead(): void {
     this.#termPosition = this.#broker.store.lookups.endPosition
+    this.#termHost = this.#broker.storeHost
   }
 
   /** Returns a copy of a pull's messages with that store host; null if they have it. */
   rewrite(chunks: readonly Buffer[]): Buffer | null {
     const { term, storeHost } = this.#broker
     if (!term.isActive) return withStoreHost(chunks, this.#leaderHost())
+    if (storeHost !== this.#termHost) this.lead()
     const isOfTerm = getPhysicalOffset(chunks[0]!, 0) >= this.#termPosition
     return isOfTerm ? null : withStoreHost(chunks, storeHost)
   }

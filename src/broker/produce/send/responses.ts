@@ -27,35 +27,45 @@ const UNAVAILABLE_REMARK =
 export class SendResponses {
   readonly #config: LiveConfig
   readonly #store: Store
-  readonly #storeHost: Buffer
+  readonly #broker: { readonly storeHost: Buffer }
   readonly #fullRemark: () => string
-  #writer: SendResponseWriter
-  #writerForIds: SendResponseWriter
-  #fields: ResponseTexts<'SEND_MESSAGE'>
+  /** The store host in the writers' message ids. */
+  #storeHost!: Buffer
+  #writer!: SendResponseWriter
+  #writerForIds!: SendResponseWriter
+  #fields!: ResponseTexts<'SEND_MESSAGE'>
 
   /** `fullRemark` returns the end of the remark for a full disk. */
-  constructor(config: LiveConfig, store: Store, storeHost: Buffer, fullRemark: () => string) {
+  constructor(
+    config: LiveConfig,
+    store: Store,
+    broker: { readonly storeHost: Buffer },
+    fullRemark: () => string
+  ) {
     this.#store = store
     this.#fullRemark = fullRemark
     this.#config = config
-    this.#storeHost = storeHost
+    this.#broker = broker
+    this.#update()
+    config.onChange(() => this.#update())
+  }
+
+  #update(): void {
+    this.#storeHost = this.#broker.storeHost
     this.#writer = this.#newWriter(false)
     this.#writerForIds = this.#newWriter(true)
     this.#fields = this.#newFields()
-    config.onChange(() => {
-      this.#writer = this.#newWriter(false)
-      this.#writerForIds = this.#newWriter(true)
-      this.#fields = this.#newFields()
-    })
   }
 
   /** Encoder for responses with code 0. */
   get writer(): SendResponseWriter {
+    if (this.#storeHost !== this.#broker.storeHost) this.#update()
     return this.#writer
   }
 
   /** The same for sends with an id. RocketMQ's clients get only RocketMQ's fields. */
   get writerForIds(): SendResponseWriter {
+    if (this.#storeHost !== this.#broker.storeHost) this.#update()
     return this.#writerForIds
   }
 

@@ -73,7 +73,7 @@ export class SendPath implements BatchSender {
     this.validator = new SendValidator(broker)
     this.congestion = new Congestion(broker.store, broker.limits, broker.platform.memory)
     this.#largeSends = new LargeSends(broker.platform.clock, broker.store)
-    this.responses = new SendResponses(broker.config, broker.store, broker.storeHost, () =>
+    this.responses = new SendResponses(broker.config, broker.store, broker, () =>
       fullDiskText(broker)
     )
   }

@@ -67,7 +67,6 @@ export class SendValidator {
   readonly message = new NewMessage(this.properties)
   readonly stages = new SendStages()
   readonly #broker: Needs
-  readonly #storeHostBit: number
   #input: MessageInput
   /** Properties that the broker appends to every message. */
   #brokerPairs: Buffer
@@ -78,8 +77,6 @@ export class SendValidator {
 
   constructor(broker: Needs) {
     this.#broker = broker
-    this.#storeHostBit =
-      broker.storeHost.length === IPV6_HOST_BYTES ? MessageSysFlag.storeHostV6 : 0
     this.#input = blank(broker.storeHost)
     this.#brokerPairs = brokerPairs(broker)
     broker.config.onChange(() => {
@@ -301,6 +298,7 @@ export class SendValidator {
     input.sysFlag = this.#sysFlagOf(head.sysFlag, topic, bornHost)
     input.bornTimestamp = head.bornTimestamp
     input.bornHost = bornHost
+    input.storeHost = this.#broker.storeHost
     input.reconsumeTimes = head.reconsumeTimes
     input.body = body
     input.properties = this.properties.stored
@@ -330,7 +328,8 @@ export class SendValidator {
     const bornBit = bornHost.length === IPV6_HOST_BYTES ? MessageSysFlag.bornHostV6 : 0
     const tagsBit = topic.topicFilterType === 'MULTI_TAG' ? MessageSysFlag.multiTags : 0
     const kept = sysFlag & ~(HOST_BITS_V6 | MessageSysFlag.transactionMask)
-    return kept | bornBit | tagsBit | this.#storeHostBit
+    const isStoreV6 = this.#broker.storeHost.length === IPV6_HOST_BYTES
+    return kept | bornBit | tagsBit | (isStoreV6 ? MessageSysFlag.storeHostV6 : 0)
   }
 }
 

@@ -11,8 +11,10 @@ export const memberRequests = {
     fields: { __LMQ_CODE: int, __LMQ_ADDR: text, __LMQ_HELD: long },
     response: { __LMQ_NL: optText }
   }),
-  /** Returns a random nonce for the INTRODUCTION. */
-  CHALLENGE: define(9_902, ['peer', 'changes'], { response: { __LMQ_NUMBER: optText } }),
+  /** Returns a random nonce for the INTRODUCTION, and the addresses that routes may list for it. */
+  CHALLENGE: define(9_902, ['peer', 'changes'], {
+    response: { __LMQ_NUMBER: optText, __LMQ_ADVERTISED: optText }
+  }),
   /**
    * Proves that the sender knows the group's key, without containing it. A supervisor that relays a
    * client also reports the client's address, and has a second proof for a key that is outdated.

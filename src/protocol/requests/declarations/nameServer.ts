@@ -20,17 +20,19 @@ export const nameServerRequests = {
    * stays in the route without one, `orderTopicConf` lists the queues instead. So is `canRepeat`,
    * which a name server that supports `ROUTE_REPEATS` returns. With it, `queueDatas` has every
    * write queue, also those of an ordered topic's missing groups.
-   * `hasStaleReports` is set while some `OTHER_QUEUES` may be outdated.
+   * `hasStaleReports` is set while some `OTHER_QUEUES` may be outdated. `internalAddrs` has
+   * `advertised internal;…` for our own programs.
    */
   GET_ROUTEINFO_BY_TOPIC: define(105, [...read, 'routes'], {
     fields: { topic: text, acceptStandardJsonOnly: flag, leadersOnly: flag, canRepeat: flag },
-    response: { canRepeat: flag, hasStaleReports: flag },
+    response: { canRepeat: flag, hasStaleReports: flag, internalAddrs: optText },
     responseBody: bodies.TopicRouteData,
     permission: unrestricted,
     atProxy: { actions: ['Pub', 'Sub', 'Get'], topic: 'topic' }
   }),
   GET_BROKER_CLUSTER_INFO: define(106, [...read, 'routes'], {
     ...forClients,
+    response: { internalAddrs: optText },
     responseBody: bodies.ClusterInfo
   }),
   GET_BROKER_MEMBER_GROUP: define(901, read, {
@@ -68,7 +70,13 @@ export const nameServerRequests = {
    */
   REGISTER_BROKER: define(103, change, {
     fields: {
-      ...{ ...broker, haServerAddr: optText, compressed: flag, bodyCrc32: optInt },
+      ...{
+        ...broker,
+        haServerAddr: optText,
+        internalAddr: optText,
+        compressed: flag,
+        bodyCrc32: optInt
+      },
       ...{ heartbeatTimeoutMillis: optLong, enableActingMaster: flag, __ZONE_NAME: optText },
       ...{ logId: optText, empty: optText, leaderAddress: optText },
       ...{ relayed: flag, leaderless: flag, topicChanges: optLong, uptimeMs: optLong },

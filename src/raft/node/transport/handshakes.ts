@@ -27,6 +27,8 @@ const FOREIGN_NODES_MAX = 16
 /** Disks whose acknowledgements fit into a string of the Hello. */
 const ACKNOWLEDGED_MAX = 32
 
+type Addresses = Pick<Hello, 'brokerAddress' | 'internalAddress'>
+
 /** Composes this node's Hello, and validates those of others. */
 export class Handshakes {
   /** Size of this node's disk; 0 if unknown. */
@@ -58,7 +60,6 @@ export class Handshakes {
     this.#core = core
     this.#submitHello = submitHello
     this.#addressChanged = addressChanged
-    this.#brokerAddresses.set(options.selfId, options.brokerAddress)
     const { clock, random } = options.platform
     this.#processId = random.bytes(PROCESS_ID_BYTES).toString('hex')
     this.#startedMs = clock.monotonicMs()
@@ -66,7 +67,20 @@ export class Handshakes {
 
   /** Returns a member's advertised client address, or null before its Hello. */
   addressOf(id: string): string | null {
+    if (id === this.#options.selfId) return this.#ownAddresses().brokerAddress
     return this.#brokerAddresses.get(id) ?? null
+  }
+
+  #ownAddresses(): Addresses {
+    const { addresses, brokerAddress } = this.#options
+    return addresses?.() ?? { brokerAddress, internalAddress: '' }
+  }
+
+  #recordAddresses(id: string, { brokerAddress, internalAddress }: Addresses): void {
+    this.#options.platform.network.brokerAddresses?.add(brokerAddress, internalAddress, true)
+    if (this.#brokerAddresses.get(id) === brokerAddress) return
+    this.#brokerAddresses.set(id, brokerAddress)
+    this.#addressChanged(id)
   }
 
   /** Returns the bits of `Capability` that a member's version has; null before its Hello. */
@@ -89,12 +103,14 @@ export class Handshakes {
     const settings = this.#options.settings?.() ?? ''
     // Peers reject longer strings.
     return {
+      ...this.#ownAddresses(),
       diskBytes: this.diskBytes,
       settings: settings.length > STRING_CHARS_MAX ? '' : settings
     }
   }
 
-  recordReport(id: string, { diskBytes, settings }: PeerReport): void {
+  recordReport(id: string, { diskBytes, settings, ...addresses }: PeerReport): void {
+    if (addresses.brokerAddress !== '') this.#recordAddresses(id, addresses)
     if (diskBytes > 0) this.#disks.set(id, diskBytes)
     this.#settings.set(id, settings)
   }
@@ -128,6 +144,7 @@ export class Handshakes {
     const facts = this.#core.hello()
     return {
       ...facts,
+      ...this.#ownAddresses(),
       memberRole: ROLE_NAMES.indexOf(facts.memberRole),
       protocol: WIRE_PROTOCOL,
       group,
@@ -201,9 +218,7 @@ export class Handshakes {
     this.#capabilities.set(hello.nodeId, hello.capabilities)
     this.#stateLimits.set(hello.nodeId, hello.stateBytes)
     this.#disks.set(hello.nodeId, hello.diskBytes)
-    if (this.#brokerAddresses.get(hello.nodeId) === hello.brokerAddress) return
-    this.#brokerAddresses.set(hello.nodeId, hello.brokerAddress)
-    this.#addressChanged(hello.nodeId)
+    this.#recordAddresses(hello.nodeId, hello)
   }
 }
 

@@ -84,9 +84,9 @@ export class Inbound {
     this.#rejections = new LogThrottle(platform.clock, REJECTION_LOG_PERIOD_MS)
   }
 
-  async listen(port: number): Promise<void> {
+  async listen(port: number, host?: string): Promise<void> {
     this.#listener = await this.#platform.network.listen(
-      { port, bindRetryMs: BIND_RETRY_MS },
+      { ...(host !== undefined && { host }), port, bindRetryMs: BIND_RETRY_MS },
       socket => this.#accept(socket)
     )
   }

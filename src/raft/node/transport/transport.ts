@@ -23,6 +23,8 @@ export type TransportEvents = InboundEvents & PeerStreamEvents
 export interface TransportOptions {
   platform: Platform
   logger: Logger
+  /** Address that this node listens on; undefined for all. */
+  host?: string | undefined
   /** Port that this node listens on. */
   port: number
   timings: RaftTimings
@@ -60,7 +62,7 @@ export class Transport {
    * no node can join.
    */
   async listen(): Promise<void> {
-    if (this.#port > 0) await this.#inbound.listen(this.#port)
+    if (this.#port > 0) await this.#inbound.listen(this.#port, this.#options.host)
   }
 
   /**
