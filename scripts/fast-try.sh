@@ -1,5 +1,5 @@
 #!/bin/sh
-# Usage: scripts/fast-try.sh [start|stop|status|clean|help]
+# Usage: scripts/fast-try.sh [start|stop|status|open|close|clean|help]
 # Builds LedgerMQ, and runs a name server and three brokers on this machine, for trying things out.
 # "help" builds it too, and then lists all commands and options.
 set -eu

@@ -1,7 +1,15 @@
 import process from 'node:process'
 import { readToolCredentials, runMqadmin } from '../admin/index.ts'
+import { isHost } from '../protocol/index.ts'
 import { run, VERBS, type Verb } from './fastTry/commands.ts'
-import { CONFS, GROUPS_CONF, parsePortOffset, RAFT_CONFS, readLayout } from './fastTry/layout.ts'
+import {
+  CONFS,
+  GROUPS_CONF,
+  LOOPBACK,
+  parsePortOffset,
+  RAFT_CONFS,
+  readLayout
+} from './fastTry/layout.ts'
 import { Processes } from './fastTry/processes.ts'
 import { commandIo, localPlatform } from './startup/environment.ts'
 import { main } from './startup/lifetime.ts'
@@ -17,6 +25,9 @@ Runs a name server and three brokers on this machine. Default: start, for all of
   kill      kill -9 of a broker: its supervisor serves its clients and starts it again
   kill machine  kill -9 of the supervisor too: the broker stays down
   status    shows what runs and who leads
+  open [HOST]  restarts the cluster for other machines and containers too. It has no accounts: everyone
+            who reaches this machine can use it. Clients are told HOST, by default an address of this machine
+  close     restarts it for this machine only, as it is at first
   clean     kills everything and removes all data, logs and configuration
 
 "start proxy" also runs the proxy for gRPC clients (RocketMQ 5), "start mqtt" and "start amqp" the
@@ -49,6 +60,8 @@ await main(async () => {
   if (
     !isVerb(verb) ||
     more.length > 0 ||
+    (verb === 'open' && !isHost(target ?? '')) ||
+    (verb === 'close' && target !== undefined) ||
     (conf !== null && ![...CONFS, ...RAFT_CONFS].includes(conf))
   ) {
     console.error(USAGE)
@@ -63,7 +76,8 @@ await main(async () => {
     offset,
     platform.disk,
     conf,
-    verb === 'start' && target === 's3'
+    verb === 'start' && target === 's3',
+    verb === 'open' ? (target ?? '') : verb === 'close' ? LOOPBACK : null
   )
   await run(
     {

@@ -7,6 +7,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import t, { type Test } from 'tap'
 import { parsePortOffset, RAFT_CONFS, readLayout } from '../../src/launch/fastTry/layout.ts'
 import { localPlatform } from '../../src/launch/startup/environment.ts'
+import { isListening } from '../../src/launch/startup/settingOrigins.ts'
 import { freePortOffset } from '../helpers/freePorts.ts'
 import { thorough } from '../helpers/needs.ts'
 import {
@@ -128,6 +129,36 @@ t.test('the life of a cluster', async t => {
     t.match(copy, /^# Node n0 of a three-node group/)
     t.match(copy, /\nfileReservedTime=71\n$/)
     t.notMatch(sample, 'fileReservedTime')
+  })
+
+  const outside = localPlatform()
+    .network.hostAddresses()
+    .find(address => /^(?!127)\d+\./.test(address))
+  const hasNetwork = outside === undefined ? { skip: 'this machine has no network' } : thorough()
+  t.test('other machines are admitted between open and close', hasNetwork, async t => {
+    const { network } = localPlatform()
+    const openPorts = async (): Promise<number[]> => {
+      const ports = [9876, 8080, 8081, 30_909, 30_911, 30_913, 40_911].map(port => port + OFFSET)
+      const states = await Promise.all(ports.map(port => isListening(network, outside!, port)))
+      return ports.filter((_, at) => states[at])
+    }
+    await verb('start', 'proxy')
+    t.match(await verb('start'), 'scripts/fast-try.sh open ')
+    t.strictSame(await openPorts(), [])
+    t.match(await mqadmin('clusterList'), `127.0.0.1:${N0}`)
+    t.match(await verb('open', outside!), `at ${outside}:${9876 + OFFSET}.`)
+    t.equal((await openPorts()).length, 7)
+    t.match(await mqadmin('clusterList'), `${outside}:`)
+    await verb('close')
+    t.strictSame(await openPorts(), [])
+    t.match(
+      readFileSync(`${state}/conf/broker-n0.conf`, 'utf8'),
+      'fileReservedTime=71',
+      'edits stay'
+    )
+    t.equal((await fastTry(t, OFFSET, 'open', 'host:1')).status, 1)
+    await verb('kill', 'proxy')
+    rmSync(`${state}/conf/rmq-proxy.json`)
   })
 
   t.test('stopping one member is idempotent', thorough(), async t => {

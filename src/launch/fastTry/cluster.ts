@@ -10,6 +10,8 @@ export interface ClusterView {
   reachable: boolean
   /** The live member that the name server lists as leader. */
   leader: Member | null
+  /** The address that it advertises. */
+  leaderAddress?: string | undefined
   /** Number of registered brokers. */
   brokers: number
 }
@@ -49,10 +51,11 @@ export async function readCluster(session: FastTrySession): Promise<ClusterView>
     const groups = await admin.nameServers.clusterBrokers(layout.clusterName)
     const brokers = groups.reduce((sum, { addresses }) => sum + addresses.size, 0)
     for (const { addresses } of groups) {
-      const port = Number(addresses.get(LEADER_BROKER_ID)?.split(':').at(-1))
+      const leaderAddress = addresses.get(LEADER_BROKER_ID)
+      const port = Number(leaderAddress?.split(':').at(-1))
       const member = [...layout.brokers, ...layout.spares].find(broker => broker.port === port)
       if (member !== undefined && (await processes.pid(member)) !== null) {
-        return { reachable: true, leader: member, brokers }
+        return { reachable: true, leader: member, leaderAddress, brokers }
       }
     }
     return { reachable: true, leader: null, brokers }

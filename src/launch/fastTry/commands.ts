@@ -1,8 +1,9 @@
 import { join } from 'node:path'
 import process from 'node:process'
 import { pause } from '../../platform/index.ts'
+import { hiddenAt } from '../../remoting/index.ts'
 import { type ClusterView, readCluster, waitsToBeAdded } from './cluster.ts'
-import { confFile, type Layout, type Member, RAFT_CONF, RAFT_CONFS } from './layout.ts'
+import { type Layout, LOOPBACK, type Member, RAFT_CONF, RAFT_CONFS, saveChoices } from './layout.ts'
 import type { FastTrySession } from './session.ts'
 import { readFromBucket } from './tieredStorageTrial.ts'
 import { exchangeMessages } from './trial.ts'
@@ -21,6 +22,8 @@ export const VERBS = [
   'kill',
   'kill machine',
   'status',
+  'open',
+  'close',
   'clean'
 ] as const
 export type Verb = (typeof VERBS)[number]
@@ -47,6 +50,9 @@ export async function run(
       return target === null ? killAll(session) : killOne(session, await pick(session, target))
     case 'status':
       return status(session)
+    case 'open':
+    case 'close':
+      return restartAll(session)
     case 'clean':
       return clean(session)
   }
@@ -110,7 +116,7 @@ async function startAll(session: FastTrySession): Promise<void> {
   print('')
   await session.mqadmin('clusterList', '-n', layout.namesrvAddress)
   print('')
-  printHints(session)
+  await printHints(session)
 }
 
 /** Starts the object store, and brokers that use it. Those that run without it are restarted. */
@@ -128,17 +134,15 @@ async function startTieredStorage(session: FastTrySession): Promise<void> {
   print('')
   await readFromBucket(session, leader)
   print('')
-  printHints(session)
+  await printHints(session)
 }
 
 /** Records which configuration files the cluster was created from, for later commands. */
 async function rememberConf({ layout, platform }: FastTrySession): Promise<void> {
-  const { conf, stateDirectory } = layout
   try {
-    await platform.disk.makeDirectory(join(stateDirectory, 'conf'))
-    await platform.disk.writeFileAtomic(confFile(stateDirectory), Buffer.from(`${conf}\n`))
+    await saveChoices(layout, platform.disk)
   } catch (error) {
-    throw explainPermissionError(error, stateDirectory)
+    throw explainPermissionError(error, layout.stateDirectory)
   }
 }
 
@@ -294,12 +298,20 @@ async function clean(session: FastTrySession): Promise<void> {
   print(`Removed ${layout.stateDirectory}.`)
 }
 
-function printHints({ layout, print }: FastTrySession): void {
+async function printHints(session: FastTrySession): Promise<void> {
+  const { layout, platform, print } = session
   const { proxy, mqtt, amqp, dashboard } = layout
   const self =
     layout.namesrv.port === 9876
       ? 'scripts/fast-try.sh'
       : `PORT_OFFSET=${layout.namesrv.port - 9876} scripts/fast-try.sh`
+  const { leaderAddress } = await readCluster(session)
+  if (layout.host !== LOOPBACK && leaderAddress !== undefined) {
+    const nameServer = leaderAddress.replace(/\d+$/, String(layout.namesrv.port))
+    print(`The cluster is open to everyone who reaches this machine, at ${nameServer}.`)
+    if ((await hiddenAt(platform.network, leaderAddress)) !== null)
+      print(`This machine cannot reach that address. After a change of networks: ${self} open`)
+  }
   print(`Point any RocketMQ client at the name server ${layout.namesrvAddress}. Next steps:`)
   if (layout.conf === RAFT_CONF)
     print(`  ${self} kill leader      another broker takes over, clients notice nothing`)
@@ -307,6 +319,9 @@ function printHints({ layout, print }: FastTrySession): void {
     print(`  ${self} kill machine a-m1  another member leads group a; other groups notice nothing`)
   else print(`  ${self} kill machine broker-a  its slave, if it has one, serves consumers`)
   print(`  ${self} status           shows what runs and who leads`)
+  if (layout.host === LOOPBACK)
+    print(`  ${self} open             admits other machines and containers; now only this one`)
+  else print(`  ${self} close            admits only this machine again`)
   print(`  ${self} start proxy      for gRPC clients (RocketMQ 5), on port ${proxy.port}`)
   print(`  ${self} start mqtt       for MQTT clients, on port ${mqtt.port}`)
   print(`  ${self} start amqp       for JMS and AMQP 1.0 clients, on port ${amqp.port}`)

@@ -12,25 +12,29 @@ export interface ConfigCopy {
   sampleText: string
 }
 
+/** The settings that `open` and `close` change, in properties or JSON. */
+const ADDRESSES = /(bindAddress|brokerIP1)(?:=|": ")[^\s"]*/g
+
 /** Returns the text to start with: the existing copy, or else the sample. */
 export async function effectiveText(copy: ConfigCopy, disk: Disk): Promise<string> {
-  return (await keptText(copy, disk)) ?? copy.sampleText
+  const { file, sampleText } = copy
+  if (!(await disk.exists(file)) || !(await disk.exists(sampleFile(copy)))) return sampleText
+  const copiedFrom = (await disk.readFile(sampleFile(copy))).toString('latin1')
+  const text = (await disk.readFile(file)).toString('latin1')
+  if (copiedFrom === sampleText) return text
+  const settings = new Map(Array.from(sampleText.matchAll(ADDRESSES), ([all, key]) => [key, all]))
+  const moved = (old: string): string =>
+    old.replace(ADDRESSES, (all, key: string) => settings.get(key) ?? all)
+  return moved(copiedFrom) === sampleText ? moved(text) : sampleText
 }
 
-/** Writes the copy unless there is one to keep. */
+/** Writes the text to start with. */
 export async function writeCopy(copy: ConfigCopy, disk: Disk): Promise<void> {
-  if ((await keptText(copy, disk)) !== null) return
+  const text = await effectiveText(copy, disk)
   await disk.makeDirectory(dirname(copy.file))
   // With this order, an interrupted run is redone next time.
-  await disk.writeFileAtomic(copy.file, Buffer.from(copy.sampleText, 'latin1'))
+  await disk.writeFileAtomic(copy.file, Buffer.from(text, 'latin1'))
   await disk.writeFileAtomic(sampleFile(copy), Buffer.from(copy.sampleText, 'latin1'))
-}
-
-async function keptText(copy: ConfigCopy, disk: Disk): Promise<string | null> {
-  const sample = sampleFile(copy)
-  if (!(await disk.exists(copy.file)) || !(await disk.exists(sample))) return null
-  if ((await disk.readFile(sample)).toString('latin1') !== copy.sampleText) return null
-  return (await disk.readFile(copy.file)).toString('latin1')
 }
 
 function sampleFile(copy: ConfigCopy): string {

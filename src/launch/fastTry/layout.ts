@@ -29,6 +29,7 @@ export const CONFS: readonly string[] = [
 const FIRST_PORT = 10_911
 const PORT_STRIDE = 20
 
+export const LOOPBACK = '127.0.0.1'
 const NAMESRV_PORT = 9876
 const PROXY_PORT = 8081
 /** The proxy's port for clients of the remoting protocol. */
@@ -75,6 +76,8 @@ export interface Layout {
   clusterName: string
   /** Directory of all data, logs and pid files; `clean` removes it. */
   stateDirectory: string
+  /** `brokerIP1`: `LOOPBACK` for a closed cluster, or empty for an address of this machine. */
+  host: string
   namesrvAddress: string
   namesrv: Member
   /** The bootstrap members of the group, or all masters and slaves. */
@@ -101,11 +104,17 @@ export async function readLayout(
   portOffset: number,
   disk: Disk,
   requestedConf: string | null = null,
-  enablesTieredStorage = false
+  enablesTieredStorage = false,
+  requestedHost: string | null = null
 ): Promise<Layout> {
   const stateDirectory = portOffset === 0 ? SAMPLE_ROOT : `${SAMPLE_ROOT}-${portOffset}`
   const conf = await confOf(stateDirectory, disk, requestedConf)
   const folder = conf === TWO_GROUPS_CONF ? GROUPS_CONF : conf
+  const host = requestedHost ?? (await saved(stateDirectory, 'host', disk)) ?? LOOPBACK
+  const bindAddress = host === LOOPBACK ? LOOPBACK : ''
+  const bound = `bindAddress=${bindAddress}\n`
+  const advertised = (sample: string): string =>
+    `${sample.replace(/^brokerIP1=.*\n/m, '')}brokerIP1=${host}\n${bound}`
   const namesrvPort = NAMESRV_PORT + portOffset
   const namesrvAddress = `127.0.0.1:${namesrvPort}`
   const member = (
@@ -126,8 +135,9 @@ export async function readLayout(
     const sampleText = (await disk.readFile(sample)).toString('latin1')
     const config: ConfigCopy = {
       file: join(stateDirectory, 'conf', `broker-${id}.conf`),
-      sampleText:
+      sampleText: advertised(
         portOffset === 0 ? sampleText : withPortOffset(sampleText, portOffset, stateDirectory)
+      )
     }
     if (hasTieredStorage) config.sampleText += tieredStorageLines(objectStoreMember.port)
     const { port, raftPort } = portsOf(await effectiveText(config, disk), config.file)
@@ -145,8 +155,11 @@ export async function readLayout(
     const file = `${name}.properties`
     const sample = (await disk.readFile(join(root, 'conf', conf, file))).toString('latin1')
     const listenPort = FIRST_PORT + at * PORT_STRIDE + portOffset
-    const own = `listenPort=${listenPort}\nstorePathRootDir=${join(stateDirectory, name)}\n`
-    const config = { file: join(stateDirectory, 'conf', file), sampleText: `${sample}${own}` }
+    const own = `listenPort=${listenPort}\nbrokerIP2=${LOOPBACK}\nstorePathRootDir=${join(stateDirectory, name)}\n`
+    const config = {
+      file: join(stateDirectory, 'conf', file),
+      sampleText: advertised(sample + own)
+    }
     const { entries } = parsePropertiesFile(await effectiveText(config, disk))
     const port = Number(entries.get('listenPort'))
     return {
@@ -177,7 +190,7 @@ export async function readLayout(
   const spares = isRaft ? await Promise.all(SPARE_IDS.map(broker)) : []
   const namesrvConfig: ConfigCopy = {
     file: join(stateDirectory, 'conf', 'namesrv.conf'),
-    sampleText: `listenPort=${namesrvPort}\nkvConfigPath=${stateDirectory}/namesrv/kvConfig.json\n`
+    sampleText: `${bound}listenPort=${namesrvPort}\nkvConfigPath=${stateDirectory}/namesrv/kvConfig.json\n`
   }
   const namesrv: Member = {
     name: 'namesrv',
@@ -191,7 +204,7 @@ export async function readLayout(
   const remotingPort = PROXY_REMOTING_PORT + portOffset
   const proxyConfig: ConfigCopy = {
     file: join(stateDirectory, 'conf', 'rmq-proxy.json'),
-    sampleText: `{ "grpcServerPort": ${proxyPort}, "remotingListenPort": ${remotingPort} }\n`
+    sampleText: `{ "bindAddress": "${bindAddress}", "grpcServerPort": ${proxyPort}, "remotingListenPort": ${remotingPort} }\n`
   }
   const proxy: Member = {
     name: 'proxy',
@@ -208,7 +221,7 @@ export async function readLayout(
   )
   const mqttConfig: ConfigCopy = {
     file: join(stateDirectory, 'conf', 'mqtt.conf'),
-    sampleText: [...mqttPorts.map(([key, port]) => `${key}=${port}`), MQTT_SUITE, ''].join('\n')
+    sampleText: [...mqttPorts.map(([key, port]) => `${key}=${port}`), MQTT_SUITE, bound].join('\n')
   }
   const mqtt: Member = {
     name: 'mqtt',
@@ -222,7 +235,7 @@ export async function readLayout(
   const amqpPort = AMQP_PORT + portOffset
   const amqpConfig: ConfigCopy = {
     file: join(stateDirectory, 'conf', 'amqp.conf'),
-    sampleText: `amqpPort=${amqpPort}\n`
+    sampleText: `${bound}amqpPort=${amqpPort}\n`
   }
   const amqp: Member = {
     name: 'amqp',
@@ -251,6 +264,7 @@ export async function readLayout(
     conf,
     clusterName,
     stateDirectory,
+    host,
     namesrvAddress,
     namesrv,
     brokers,
@@ -299,8 +313,7 @@ async function confOf(
   disk: Disk,
   requested: string | null
 ): Promise<string> {
-  const file = confFile(stateDirectory)
-  const present = (await disk.exists(file)) ? (await disk.readFile(file)).toString().trim() : null
+  const present = await saved(stateDirectory, 'cluster', disk)
   if (present !== null && requested !== null && present !== requested)
     throw new Error(
       `${stateDirectory} has a cluster of conf/${present}: remove it with "clean" first, or use another PORT_OFFSET.`
@@ -308,9 +321,18 @@ async function confOf(
   return requested ?? present ?? RAFT_CONF
 }
 
-/** Returns the file that names the folder of `conf` of a started cluster. */
-export function confFile(stateDirectory: string): string {
-  return join(stateDirectory, 'conf', 'cluster')
+/** Resolves to a choice that `saveChoices` has recorded; null for a new cluster. */
+async function saved(stateDirectory: string, name: string, disk: Disk): Promise<string | null> {
+  const file = join(stateDirectory, 'conf', name)
+  return (await disk.exists(file)) ? (await disk.readFile(file)).toString().trim() : null
+}
+
+/** Records the folder of `conf` and the advertised host, for later commands. */
+export async function saveChoices(layout: Layout, disk: Disk): Promise<void> {
+  const directory = join(layout.stateDirectory, 'conf')
+  await disk.makeDirectory(directory)
+  await disk.writeFileAtomic(join(directory, 'cluster'), Buffer.from(`${layout.conf}\n`))
+  await disk.writeFileAtomic(join(directory, 'host'), Buffer.from(`${layout.host}\n`))
 }
 
 /** Parses PORT_OFFSET. Throws an Error that explains an invalid value. */
