@@ -50,7 +50,7 @@ export interface Sources {
   /** The entry that viewers see by default. */
   readonly default: SharedSource
   find(name: string): SharedSource | null
-  /** Resolves to why a request to any server has failed. Never rejects. */
+  /** Resolves to why a request has failed, from its error or a text of `unhealthy`. */
   explain(error: unknown): Promise<Failure>
   /** Rejects with TextError if there are too many. */
   add(nameServers: string): Promise<void>

@@ -237,6 +237,16 @@ t.test('a healthy broker is not reported as down', async t => {
   t.match(await run('updateKvConfig -s a -k b -v c'), /name servers know only the accounts/)
   t.match(await run(`${backup} --context admin`), /^0 /)
 
+  const conf = file('restored.conf')
+  writeFileSync(
+    conf,
+    `brokerName=b\nnamesrvAddr=${nameServer}\nstorePathRootDir=${file('restored')}\nmappedFileSizeCommitLog=8388608\n`
+  )
+  await run(`context plain -n ${nameServer} --tls false`)
+  const restore = `restore -d '${file('backup')}' -c '${conf}' -y`
+  t.match(await run(restore), /^1 .*b may be running .*requires TLS.* add -f/s)
+  t.match(await run(`${restore} -f`), /^0 /)
+
   for (const [tls, client, state, remedy] of [
     [TLS_DEFAULTS, ADMIN, 'untrusted', /requires TLS.*tls.client.trustCertPath/],
     [TRUSTING, {}, 'denied', /rocketmq.config.accessKey/],

@@ -17,6 +17,7 @@ t.test('mqdashboard serves as its file specifies until it is stopped', async t =
   )
   const program = new Program(t, bin('mqdashboard'), ['-c', file])
   await program.says(new RegExp(`^The dashboard is at http://127\\.0\\.0\\.1:${port}$`, 'm'))
+  t.match(program.stdout, /Account for brokers.*none/, 'not the sample of conf/tools.yml')
   const page = await fetch(`http://127.0.0.1:${port}/`)
   t.equal(page.status, 502)
   t.match(await page.text(), /127\.0\.0\.1:1\b/, 'the name server that does not answer')

@@ -12,7 +12,7 @@ const UNREACHABLE =
   /ECONNREFUSED|E(?:HOST|NET)UNREACH|ENOTFOUND|EAI_AGAIN|ETIMEDOUT|(?:respond|\d) within \d+ ms/
 /** A server's address with a reason that TLS may have caused. A server that stops resets too. */
 const BROKEN =
-  /([\w.:%[\]-]+:\d+): (?:(?! [\w.:%[\]-]+:\d)[^;)\n])*?(?:ECONNRESET|EPIPE|closed by the peer|certificate|SSL|TLS|ENOENT|EACCES)[^;)\n]*(?:; if the root CA[^;)\n]*)?/g
+  /(?<![\w.:%[\]-])([\w.:%[\]-]+:\d+): (?:(?! [\w.:%[\]-]+:\d)[^;)\n])*?(?:ECONNRESET|EPIPE|closed by the peer|certificate|SSL|TLS|ENOENT|EACCES)[^;)\n]*(?:; if the root CA[^;)\n]*)?/g
 /** The remarks of RocketMQ 4 and 5. They do not reveal whether an account exists. */
 const DENIALS = [
   ['account', /check signature failed|username cannot be null|No accessKey is configured/i],
@@ -51,13 +51,13 @@ export function isDenied(text: string): boolean {
 
 /**
  * Classifies the text of a failure of the platform's own requests. Connects again to servers whose
- * connection broke, because they give no reason. Never rejects.
+ * connection broke, because they give no reason, unless `platform` is null. Never rejects.
  */
-export async function diagnose(platform: Platform, failure: string): Promise<Diagnosis> {
+export async function diagnose(platform: Platform | null, failure: string): Promise<Diagnosis> {
   const found = new Set<Need>()
   let text = failure
   const probes = Array.from(failure.matchAll(BROKEN), async ([part, address]) => {
-    const distrust = await distrustOf(platform, address!).catch(() => null)
+    const distrust = platform && (await distrustOf(platform, address!).catch(() => null))
     found.add(distrust?.[0] ?? 'server')
     if (distrust !== null) text = text.replace(part, () => `${address} ${distrust[1]}`)
   })

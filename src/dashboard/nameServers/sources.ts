@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { diagnose } from '../../admin/index.ts'
-import { type ClientOptions, parseNameServers } from '../../client/index.ts'
+import { ClientError, type ClientOptions, parseNameServers } from '../../client/index.ts'
 import { TtlCache } from '../../client/parts.ts'
 import { type Logger, Mutex, type Platform, reasonOf } from '../../platform/index.ts'
 import type { Audit } from '../audit.ts'
@@ -80,9 +80,14 @@ export class KnownSources implements Sources {
     return sources
   }
 
-  explain(error: unknown): Promise<Failure> {
+  async explain(error: unknown): Promise<Failure> {
     // RocketMQ's remarks end with a link to its FAQ.
-    return this.#failures.get(reasonOf(error).split('\n')[0]!)
+    const text = reasonOf(error).split('\n')[0]!
+    const isConnection =
+      error instanceof ClientError && ['CONNECTION', 'NO_NAME_SERVER'].includes(error.code)
+    if (isConnection || typeof error === 'string') return await this.#failures.get(text)
+    // Other errors may quote a viewer's input, which must not choose where the console connects.
+    return failureOf(await diagnose(null, text))
   }
 
   get names(): readonly string[] {
