@@ -76,6 +76,16 @@ await main(async () => {
     )
   const accessKey = entries.get('rocketmq.config.accessKey')
   const secretKey = entries.get('rocketmq.config.secretKey')
+  if (!accessKey !== !secretKey)
+    logger.warn(
+      'LMQ7043: The account in the file is ignored: set both rocketmq.config.accessKey and rocketmq.config.secretKey'
+    )
+  const directory = entries.get('rocketmq.config.dataPath') || `${environment.userHome}/${DATA}`
+  const loginRequired = entries.get('rocketmq.config.loginRequired')
+  if (loginRequired === undefined && (await platform.disk.exists(`${directory}/users.properties`)))
+    logger.warn(
+      'LMQ7044: The console needs no login, although it has users.properties: set rocketmq.config.loginRequired'
+    )
   const account =
     accessKey && secretKey
       ? { accessKey, secretKey }
@@ -101,8 +111,8 @@ await main(async () => {
       auditFiles: logging.lineFiles('audit-console'),
       host,
       port,
-      directory: entries.get('rocketmq.config.dataPath') || `${environment.userHome}/${DATA}`,
-      hasLogin: entries.get('rocketmq.config.loginRequired') === 'true',
+      directory,
+      hasLogin: loginRequired === 'true',
       userHeader: entries.get('rocketmq.config.userHeader') || undefined,
       addressHeader: entries.get('rocketmq.config.addressHeader') || undefined,
       proxies: proxies === undefined ? [] : parseNameServers(proxies),

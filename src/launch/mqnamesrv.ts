@@ -9,6 +9,7 @@ import { recordSettingOrigin } from './startup/settingOrigins.ts'
 
 /** RocketMQ's exit status for a failed start, -3. */
 const START_FAILED = 253
+const ACCOUNTS = ['initAuthenticationUser', 'innerClientAuthenticationCredentials'] as const
 
 interface Options {
   configFile?: string
@@ -43,6 +44,9 @@ await main(async () => {
     for (const [key, value] of config.shownEntries()) console.log(`${key}=${value}`)
     return
   }
+  const missing = ACCOUNTS.filter(key => config.values[key] === '')
+  if (missing.length === 1)
+    logger.warn(`LMQ7045: Only one account may change routes: ${missing[0]} is not set`)
   manageMemory(platform.host, ['nameServer'], logger)
   const { clock } = platform
   await serve({ clock, logging, logger, failureStatus: START_FAILED }, async () => {

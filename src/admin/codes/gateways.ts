@@ -94,6 +94,11 @@ export const gatewaysCodes: LogCodes = {
     remedy:
       'Read `reason`. No action is needed during a leader change; otherwise check the brokers and name servers.'
   },
+  LMQ6030: {
+    level: 'warn',
+    summary: 'The account of a proxy or gateway is missing, wrong, or no super user.',
+    remedy: 'Correct the `settings`, and restart it.'
+  },
   LMQ6102: {
     level: 'warn',
     summary:

@@ -232,6 +232,22 @@ export const platformCodes: LogCodes = {
       'A thread that reads backlogs could not start, or has ended. Reads continue without it.',
     remedy: "Check the process's limits of threads and memory, and restart the broker."
   },
+  LMQ7043: {
+    level: 'warn',
+    summary: "The console's file has only one of `accessKey` and `secretKey`.",
+    remedy: 'Add the other one. Until then, the console signs as if it had neither.'
+  },
+  LMQ7044: {
+    level: 'warn',
+    summary: 'The console has accounts, but asks nobody to log in.',
+    remedy: 'Set `rocketmq.config.loginRequired=true`, or `false` if that is intended.'
+  },
+  LMQ7045: {
+    level: 'warn',
+    summary:
+      "A name server's file has only one of the two accounts. Brokers that sign with the other cannot register, and operators cannot delete topics.",
+    remedy: "Copy the missing line from a broker's file, unless all of them use the one account."
+  },
   LMQ7060: {
     level: 'warn',
     summary: 'A rejection is not sent, because the client would misread it.',

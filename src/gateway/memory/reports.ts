@@ -17,6 +17,11 @@ const LASTING = [
   ResponseCode.NO_PERMISSION,
   ResponseCode.SYSTEM_ERROR
 ]
+const ACCOUNT_SETTINGS = {
+  proxy: 'innerClientAuthenticationCredentials in rmq-proxy.json',
+  mqtt: 'accessKey and secretKey in mqtt.conf',
+  jms: 'accessKey and secretKey in amqp.conf'
+}
 
 /**
  * Reports this server's memory to one broker, for its metrics and conditions, until the result is
@@ -50,6 +55,12 @@ export function reportMemory(
       )
     } catch (error) {
       logger.debug('The memory could not be reported', { reason: reasonOf(error) })
+      // It is the first request with the server's own account, which may be missing.
+      if (isRejection(error, ResponseCode.NO_PERMISSION))
+        logger.warn('LMQ6030: The brokers deny this server: it needs a super user', {
+          settings: ACCOUNT_SETTINGS[kind],
+          reason: reasonOf(error)
+        })
       if (LASTING.some(code => isRejection(error, code))) return REJECTED_PAUSE_MS
     }
     return MEMORY_REPORT_MS

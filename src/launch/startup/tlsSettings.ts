@@ -29,6 +29,10 @@ export function readTlsSettings(env: Record<string, string | undefined>): TlsSet
   const file = values.get('tls.config.file') ?? FILE
   for (const [key, value] of readFile(file, values.has('tls.config.file')) ?? [])
     if (!NOT_IN_FILE.has(key)) values.set(key, value)
+  const client = filesOf(values, 'tls.client', 'authServer')
+  // Servers do not verify names, so any certificate of a public authority would pass.
+  if (own !== null && client.verifiesPeer && client.trustCertPath === null)
+    throw new Error(`${home}/${OWN_FILE}: set tls.client.trustCertPath to the servers' authority`)
   const mode = oneOf(values, 'tls.server.mode', ['disabled', 'permissive', 'enforcing'] as const)
   return {
     mode: mode ?? TLS_DEFAULTS.mode,
@@ -39,7 +43,7 @@ export function readTlsSettings(env: Record<string, string | undefined>): TlsSet
     server: filesOf(values, 'tls.server', 'authClient'),
     // Otherwise a broker could not reach its name servers or the other brokers.
     connects: isTrue(values, 'tls.enable') ?? mode === 'enforcing',
-    client: filesOf(values, 'tls.client', 'authServer')
+    client
   }
 }
 
