@@ -143,21 +143,13 @@ keep() { [ -d "$previous" ] || [ -e "$conf/$1" ] || cat >"$conf/$1"; }
 keep environment <<'END'
 # Applies to all LedgerMQ services. Separate several name servers with ";".
 NAMESRV_ADDR=127.0.0.1:9876
-# Logs go to the journal, not to files.
-LEDGERMQ_LOG_DIR=/dev/null
-# Its conf folder is /etc/ledgermq.
-ROCKETMQ_HOME=/var/lib/ledgermq
 END
 keep broker.conf <<'END'
 # All keys: /opt/ledgermq/docs/reference/settings.md
 brokerClusterName=DefaultCluster
 brokerName=broker-a
 storePathRootDir=/var/lib/ledgermq/store
-# For a group of three machines, uncomment these lines and give each its own dLegerSelfId.
-#enableDLegerCommitLog=true
-#dLegerGroup=broker-a
-#dLegerPeers=n0-10.0.0.11:40911;n1-10.0.0.12:40911;n2-10.0.0.13:40911
-#dLegerSelfId=n0
+# For a group of three machines, see /opt/ledgermq/docs/operating/production.md
 END
 keep namesrv.conf <<'END'
 listenPort=9876

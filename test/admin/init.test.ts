@@ -85,6 +85,8 @@ t.test('each machine gets its own files, and no key of an authority', async t =>
     server: { keyPath: '/etc/ledgermq/server.key' },
     client: { verifiesPeer: true, trustCertPath: '/etc/ledgermq/clients-ca.pem' }
   })
+  writeFileSync(`${home}/prod/10.0.0.11/conf/tls.conf`, 'tls.server.keyPath=/server.key')
+  t.throws(() => readTlsSettings({ ROCKETMQ_HOME: `${home}/prod/10.0.0.11` }), /trustCertPath/)
   await init(THREE, 'other')
   t.notMatch(read('other/cluster.json'), passwords.admin)
 })
@@ -121,6 +123,10 @@ t.test('another run adds a group with the same accounts', async t => {
   t.match(read(`${added}/broker.conf`), 'dLegerGroup=broker-b\ndLegerPeers=n0-10.0.0.21:40911;')
   t.equal(read(`${added}/environment`), read(`${first}/environment`))
   t.not(read(`${added}/ca.pem`), read(`${first}/ca.pem`), 'each group admits only its members')
+  t.match(await init('--remove'), { status: 1, text: /broker-a has the name servers/ })
+  await init('-g broker-b --remove')
+  for (const path of changed) t.equal(read(path), before[path])
+  t.match(await init('-g broker-c -m 10.0.0.21'), { status: 1, text: /from an earlier machine/ })
 })
 
 t.test('another run replaces a machine, which inherits the id and the edits', async t => {

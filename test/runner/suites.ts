@@ -461,14 +461,25 @@ const DOCUMENTS: Suite[] = [
   },
   {
     name: 'operating',
-    checks: 'the command lines of the operating guides, on a cluster with TLS and accounts',
-    after: 'docs/operating, src/admin',
+    checks: 'the command lines of the operating guides, from the release archive on three machines',
+    after: 'docs/operating, src/admin, scripts/install.sh',
     command: program('operating/main'),
-    needs: ['root', 'weed'],
+    needs: ['root', 'weed', ...JAVA],
     results: 'output',
     cores: 0.5,
     isIsolated: true,
-    steps: [night(6)]
+    steps: [night(8)]
+  },
+  {
+    name: 'deleted-lines',
+    checks: 'that the start or `check` names each line of `mqadmin init` that one machine lacks',
+    after: 'src/admin/init, src/broker/config',
+    command: program('operating/deletedLines'),
+    needs: ['root'],
+    results: 'output',
+    cores: 1,
+    isIsolated: true,
+    steps: [night(10)]
   },
   {
     name: 'postgres',

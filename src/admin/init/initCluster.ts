@@ -41,6 +41,8 @@ export interface InitRequest {
   readonly machines?: readonly string[] | null
   /** Default: the first group, `broker-a` in a new cluster. */
   readonly group?: string | null
+  /** Whether `group` leaves the cluster. Its folders stay. */
+  readonly removes?: boolean
   readonly clusterName?: string | null
   /** Services to add: `proxy`, `mqtt`, `amqp`. */
   readonly gateways?: readonly string[] | null
@@ -100,7 +102,7 @@ export async function initCluster(
     const { folder, group, id } = machine
     const former = before.find(each => each.group === group && each.id === id)
     const isReplaced = former !== undefined && former.folder !== folder
-    if (isReplaced) await draft.move(former.folder, folder)
+    if (isReplaced || former === undefined) await draft.claim(folder, former?.folder)
     const formerFiles = former && machineFiles(old!, former, join(directory, former.folder))
     for (const [path, text] of machineFiles(layout, machine, join(directory, folder)))
       await draft.update(`${folder}/${path}`, formerFiles?.get(path), text)
@@ -164,9 +166,18 @@ function layoutFor({ random }: Platform, request: InitRequest, old: Layout | nul
   const unknown = gateways.find(name => !GATEWAYS.includes(name as Gateway))
   if (unknown !== undefined) throw new CommandError(`"${unknown}": use ${GATEWAYS.join(', ')}`)
   const aliases = (request.aliases ?? []).map(alias => parseMachine(alias).replace(/:\d+$/, ''))
+  const groups: Record<string, Layout['groups'][string]> = {
+    ...base.groups,
+    [group]: membersFor(group, members, addresses)
+  }
+  if (request.removes === true) {
+    if (group === Object.keys(groups)[0])
+      throw new CommandError(`${group} has the name servers, and stays: name another group with -g`)
+    delete groups[group]
+  }
   return {
     ...base,
-    groups: { ...base.groups, [group]: membersFor(group, members, addresses) },
+    groups,
     gateways: GATEWAYS.filter(name => gateways.includes(name)),
     aliases: [...new Set([...base.aliases, ...aliases])]
   }
@@ -295,14 +306,13 @@ class Draft {
     await this.put(name, text)
   }
 
-  /** Renames a folder, unless an interrupted run has done that. */
-  async move(from: string, to: string): Promise<void> {
-    if (!(await this.disk.exists(this.path(from)))) return
-    if (await this.disk.exists(this.path(to)))
-      throw new CommandError(
-        `${this.path(to)} is in the way of ${from}, which it replaces: move it`
-      )
-    this.#moves.set(to, from)
+  /** Reserves a folder for a new machine. It takes over the folder of the machine that it replaces. */
+  async claim(folder: string, replaced: string | undefined): Promise<void> {
+    // An interrupted run has renamed it.
+    if (replaced !== undefined && !(await this.disk.exists(this.path(replaced)))) return
+    if (await this.disk.exists(this.path(folder)))
+      throw new CommandError(`${this.path(folder)} is left from an earlier machine: move it away`)
+    if (replaced !== undefined) this.#moves.set(folder, replaced)
   }
 
   /** Returns the names of the files that it wrote. */

@@ -21,6 +21,7 @@ export const init = command({
       commaList
     ),
     brokerName: value('g', 'the broker group to add or change (default: the first, broker-a)'),
+    remove: flag('', 'forget the group of -g, after removeBrokerGroup'),
     clusterName: value('c', 'name of the cluster (default DefaultCluster)'),
     with: value('', 'also run these on the first two machines: proxy,mqtt,amqp', commaList),
     aliases: value(
@@ -45,8 +46,8 @@ export const init = command({
       .slice(0, 64)
     const known = await currentCluster(io, name).catch(() => null)
     let isOwnContext = true
-    const { brokerName: group, with: gateways, renew: renews } = options
-    const request = { ...options, group, gateways, company, renews }
+    const { brokerName: group, with: gateways, renew: renews, remove: removes } = options
+    const request = { ...options, group, gateways, company, renews, removes }
     const result = await initCluster(context.platform, request, async (_, before) => {
       // It may have the only copy of a running cluster's password.
       if (known !== null && before === null)
@@ -74,7 +75,8 @@ export const init = command({
 function adviceFor(result: InitResult, shown: string): string[] {
   const { layout, machines, before, written } = result
   const changed = machines.filter(({ folder }) => written.some(it => it.startsWith(`${folder}/`)))
-  if (changed.length === 0) return [`The machines' folders in ${shown} are up to date.`]
+  if (changed.length === 0)
+    return [`The folders of ${Object.keys(layout.groups).join(', ')} in ${shown} are up to date.`]
   const isNew = ({ address }: Machine): boolean => !before.some(it => it.address === address)
   const [added, updated] = [changed.filter(isNew), changed.filter(machine => !isNew(machine))]
   const rows = (title: string, some: readonly Machine[]): string[] =>
@@ -125,7 +127,7 @@ function adviceFor(result: InitResult, shown: string): string[] {
 }
 
 /** Returns the commands that give the running groups their new members. */
-function memberSteps({ machines, before }: InitResult): string[] {
+function memberSteps({ layout, machines, before }: InitResult): string[] {
   const find = (among: readonly Machine[], { group, id }: Machine): Machine | undefined =>
     among.find(each => each.group === group && each.id === id)
   const stays = (machine: Machine): boolean => find(before, machine)?.address === machine.address
@@ -139,6 +141,8 @@ function memberSteps({ machines, before }: InitResult): string[] {
       ? `raftAddMember ${member(machine)}`
       : `raftUpdateMember ${member(machine)} -a ${addressOf(machine, 'member')}`
   })
-  const removed = before.filter(machine => find(machines, machine) === undefined)
+  const removed = before.filter(
+    machine => find(machines, machine) === undefined && machine.group in layout.groups
+  )
   return [...new Set(steps), ...removed.map(machine => `raftRemoveMember ${member(machine)}`)]
 }

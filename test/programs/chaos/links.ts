@@ -39,11 +39,16 @@ export class Links {
     await ip('link', 'set', 'lo', 'up')
   }
 
-  /** Makes the node's namespace and resolves to its address. */
-  async addNode(name: string): Promise<string> {
+  /** Makes the node's namespace and resolves to its address. `unreachable` is that of a first interface. */
+  async addNode(name: string, unreachable?: string): Promise<string> {
     const address = `${this.#prefix}.${11 + this.#addresses.size}`
     this.#addresses.set(name, address)
     await ip('netns', 'add', name)
+    if (unreachable !== undefined) {
+      await ip('-n', name, 'link', 'add', 'first', 'type', 'veth', 'peer', 'name', 'nowhere')
+      await ip('-n', name, 'addr', 'add', `${unreachable}/24`, 'dev', 'first')
+      for (const end of ['first', 'nowhere']) await ip('-n', name, 'link', 'set', end, 'up')
+    }
     await ip('link', 'add', `v-${name}`, 'type', 'veth', 'peer', 'name', 'eth0', 'netns', name)
     await ip('link', 'set', `v-${name}`, 'master', 'hub', 'up')
     await ip('-n', name, 'link', 'set', 'lo', 'up')

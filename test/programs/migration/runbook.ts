@@ -3,7 +3,7 @@ import { cpSync, readdirSync, rmSync } from 'node:fs'
 import type { MigrationStep } from '../../../src/protocol/index.ts'
 import { linesOf } from '../../helpers/launcher.ts'
 import { Links } from '../chaos/links.ts'
-import { installRemoteShell, Machine, until } from '../operating/machines.ts'
+import { Machine, until } from '../operating/machines.ts'
 import { Page, type Values } from '../operating/pages.ts'
 import { settingsOf } from '../production/definition.ts'
 import { IS_PRODUCTION, SERVER_ENV } from '../production/environment.ts'
@@ -29,7 +29,6 @@ export class Runbook {
   static async open(directory: string): Promise<Runbook> {
     const links = new Links(NETWORK)
     await links.open()
-    installRemoteShell(directory)
     const machines: Machine[] = []
     for (let n = 0; n < 6; n++)
       machines.push(new Machine(directory, await links.addNode(`m${n}`), `m${n}`))

@@ -1,92 +1,86 @@
-/** The cluster of "Three machines, step by step", set up with the lines of that page. */
+/** The cluster of "Three machines", set up from the release archive with the lines of that page. */
+import { execFileSync } from 'node:child_process'
+import { copyFileSync, mkdirSync } from 'node:fs'
+import { basename } from 'node:path'
+import process from 'node:process'
 import { compareText } from '../../../src/protocol/index.ts'
+import { runInside } from '../chaos/isolation.ts'
 import { Links } from '../chaos/links.ts'
-import {
-  brokerFile,
-  certificateCommands,
-  installedFile,
-  nameServerFile,
-  OPERATOR,
-  operatorProfile,
-  productionPage as page,
-  tlsFile,
-  tlsVariable
-} from '../production/definition.ts'
-import { installRemoteShell, Machine, until } from './machines.ts'
+import { Host, installRemoteShell } from './hosts.ts'
+import { until } from './machines.ts'
+import { Page, type Values } from './pages.ts'
 
 const BROKER_CONF = '/etc/ledgermq/broker.conf'
-const ENVIRONMENT = '/etc/ledgermq/environment'
-/** Keeps the test quick on a small disk. */
-const SMALL = 'mappedFileSizeCommitLog=8388608\n'
+const ARCHIVE = 'LEDGERMQ_ARCHIVE'
+
+export const production = new Page('production')
+
+/** Builds the release archive, and runs this program again in namespaces. Resolves to its status. */
+export function runWithArchive(): Promise<number> {
+  const output = execFileSync('scripts/release/archive.sh', { encoding: 'utf8' })
+  return runInside(undefined, { [ARCHIVE]: output.trim().split('\n').at(-1)! })
+}
 
 export class Cluster {
   readonly links: Links
-  readonly workstation: Machine
-  /** 10.0.0.11 to 10.0.0.14. */
-  readonly machines: readonly [Machine, Machine, Machine, Machine]
+  readonly workstation: Host
+  /** 10.0.0.11 to 10.0.0.14. The first interface of each has an address that nobody reaches. */
+  readonly machines: readonly [Host, Host, Host, Host]
 
   static async open(directory: string): Promise<Cluster> {
     const links = new Links('10.0.0')
     await links.open()
     installRemoteShell(directory)
-    const machines: Machine[] = []
-    for (const name of ['m0', 'm1', 'm2', 'm3'])
-      machines.push(new Machine(directory, await links.addNode(name), name))
-    return new Cluster(links, new Machine(directory, '10.0.0.1', null), machines)
+    const machines: Host[] = []
+    for (const n of [0, 1, 2, 3]) {
+      const address = await links.addNode(`m${n}`, `203.0.113.${11 + n}`)
+      machines.push(new Host(directory, address, `m${n}`))
+    }
+    const workstation = new Host(directory, '10.0.0.1', null)
+    const archive = process.env[ARCHIVE]!
+    copyFileSync(archive, `${workstation.root}/home/${basename(archive)}`)
+    // Each script has a new shell, without the page's PATH.
+    mkdirSync(`${directory}/archive`)
+    execFileSync('tar', ['-xzf', archive, '--strip-components=1', '-C', `${directory}/archive`])
+    return new Cluster(links, workstation, machines)
   }
 
-  private constructor(links: Links, workstation: Machine, machines: Machine[]) {
+  private constructor(links: Links, workstation: Host, machines: Host[]) {
     this.links = links
     this.workstation = workstation
     this.machines = machines as never
   }
 
-  /** Runs steps 1 to 6. */
-  async setUp(): Promise<void> {
-    const { workstation } = this
-    await workstation.run('ip link set lo up')
-    const addresses = this.machines.map(({ address }) => address)
-    await workstation.run(certificateCommands(['n0', 'n1', 'n2'], addresses))
-    const members = this.machines.slice(0, 3)
-    for (const [n, machine] of members.entries()) await this.install(machine, `n${n}`)
-    await Promise.all(members.slice(0, 2).map(machine => machine.start('namesrv')))
-    await Promise.all(members.map(machine => machine.start('broker')))
-    workstation.profile = operatorProfile()
-    await workstation.run(
-      `echo ${OPERATOR.secretKey} >admin-password.txt; echo of-shop >shop-password.txt`
-    )
-    await workstation.run(page.line('mqadmin context prod'))
+  /** Runs the first commands of the page. Resolves to their output when the cluster is healthy. */
+  async setUp(values: Values = {}): Promise<string> {
+    const output = await this.workstation.run(production.block('mqadmin init', values))
     await this.healthy()
-    await workstation.run(page.block('mqadmin context prod'))
+    return output
   }
 
-  /** Installs the files of the install script on a machine, and edits them for a member. */
-  async install(machine: Machine, id: string): Promise<void> {
-    if (!/^n[012]$/.test(id))
-      await this.workstation.run(page.line('raftCertificates', { 'n0,n1,n2': id }))
-    const copy = page.block('raftCertificates', {
-      n0: id,
-      'ssh 10.0.0.11': `ssh ${machine.address}`
-    })
-    await this.workstation.run(`cd ~/mq-certificates\n${copy.slice(copy.indexOf('tar -c'))}`)
-    machine.write(BROKER_CONF, brokerFile(id) + SMALL)
-    machine.write('/etc/ledgermq/namesrv.conf', nameServerFile())
-    machine.write('/etc/ledgermq/tls.properties', tlsFile())
-    const tls = tlsVariable()
-    const nameServers = page.line('NAMESRV_ADDR=10')
-    const environment = installedFile('environment').replace(/^NAMESRV_ADDR=.*/m, nameServers)
-    machine.write(ENVIRONMENT, environment + tls)
-    machine.profile = machine.localize(`export ${tls.replace('="', '="-Dtls.enable=true ')}`)
+  /** Copies and installs a machine's folder, and waits for its broker. */
+  async install(machine: Host): Promise<void> {
+    const all = production.block('scp', { '10.0.0.11 10.0.0.12 10.0.0.13': machine.address })
+    await this.workstation.run(all.slice(all.indexOf('for m')))
+    if (!(await machine.hasStarted('broker'))) throw new Error(machine.journal('broker'))
+  }
+
+  /** Removes LedgerMQ from a machine, with its data and its folder on the workstation. */
+  async discard(machine: Host): Promise<void> {
+    await machine.kill()
+    await machine.run('/opt/ledgermq/scripts/install.sh --remove')
+    await machine.run('rm -r /etc/ledgermq /var/lib/ledgermq')
+    await this.workstation.run(`rm -r prod/${machine.address}`)
   }
 
   /** Changes the lines of a machine's broker.conf. */
-  edit(machine: Machine, change: (text: string) => string): void {
+  edit(machine: Host, change: (text: string) => string): void {
     machine.write(BROKER_CONF, change(machine.read(BROKER_CONF)))
   }
 
   /** Waits until `mqadmin check` finds no problem. */
   async healthy(): Promise<void> {
-    await until('a healthy cluster', () => this.workstation.run('mqadmin check'))
+    await until('a healthy cluster', () => this.workstation.run(production.block('mqadmin check ')))
   }
 
   /** Waits until `mqadmin check` reports something, and returns its output. */

@@ -1,7 +1,7 @@
 /** Machines for the recipes: each has a network namespace, and a directory for its own paths. */
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { appendFileSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs'
+import { mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import process from 'node:process'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -31,7 +31,7 @@ export async function until<T>(what: string, check: () => Promise<T>): Promise<N
 }
 
 /** Whether a process group has a live process. Orphans stay zombies here: no init reaps them. */
-function isRunning(group: number): boolean {
+export function isRunning(group: number): boolean {
   return spawnSync('pgrep', ['-g', String(group), '--runstates', 'R,S,D']).status === 0
 }
 
@@ -42,7 +42,8 @@ export class Machine {
   profile = ''
   readonly #directory: string
   readonly #namespace: string | null
-  readonly #servers = new Map<string, number>()
+  /** Process group of the last script with background jobs. */
+  #jobs: number | undefined
   #scripts = 0
 
   /** `namespace` is null for the operator's workstation. */
@@ -51,15 +52,14 @@ export class Machine {
     this.root = `${directory}/${address}`
     this.#directory = directory
     this.#namespace = namespace
+    mkdirSync(`${directory}/home`, { recursive: true })
     for (const path of ['etc', 'var/lib'])
       mkdirSync(`${this.root}/${path}/ledgermq`, { recursive: true })
   }
 
   /** Replaces the machine's own paths in a text with those in its directory. */
   localize(text: string): string {
-    return text
-      .replace(OWN_PATHS, `${this.root}$&`)
-      .replaceAll(' /backups', ` ${this.#directory}/backups`)
+    return text.replace(OWN_PATHS, `${this.root}$&`)
   }
 
   read(path: string): string {
@@ -70,16 +70,11 @@ export class Machine {
     writeFileSync(this.localize(path), this.localize(text))
   }
 
-  append(path: string, text: string): void {
-    appendFileSync(this.localize(path), this.localize(text))
-  }
-
   /** Runs a script. Its background jobs keep running, as the server `jobs`. */
   async attempt(script: string): Promise<Outcome> {
     const log = `${this.root}/script-${++this.#scripts}.log`
-    const isRemote = script.includes('ssh ')
-    const child = this.#spawn(`${this.profile}\n${isRemote ? script : this.localize(script)}`, log)
-    if (/&$/m.test(script)) this.#servers.set('jobs', child.pid!)
+    const child = this.#spawn(`${this.profile}\n${this.localize(script)}`, log)
+    if (/&$/m.test(script)) this.#jobs = child.pid!
     const [status] = await once(child, 'exit')
     return { status, output: readFileSync(log, 'utf8') }
   }
@@ -91,33 +86,15 @@ export class Machine {
     return output
   }
 
-  /** Starts a service as its systemd unit does, and waits until it has started. */
-  async start(service: 'namesrv' | 'broker'): Promise<void> {
-    const log = `${this.root}/${service}-${++this.#scripts}.log`
-    const environment = this.read('/etc/ledgermq/environment').replace(
-      /^(\w+)=([^"\n]*)$/gm,
-      '$1="$2"'
-    )
-    const script = `set -a\n${environment}\nexec mq${service} -c /etc/ledgermq/${service}.conf`
-    const child = this.#spawn(this.localize(script), log)
-    this.#servers.set(service, child.pid!)
-    await until(
-      log,
-      async () => child.exitCode !== null || readFileSync(log, 'utf8').includes('boot success')
-    )
-    if (child.exitCode !== null) throw new Error(readFileSync(log, 'utf8'))
-  }
-
   /** Kills servers with their supervisors; all of them by default. */
   async kill(...services: string[]): Promise<void> {
-    for (const service of services.length > 0 ? services : [...this.#servers.keys()])
+    for (const service of services.length > 0 ? services : [...this.servers().keys()])
       await this.stop(service, 'SIGKILL')
   }
 
   /** Signals a server, and resolves when it has exited. */
   async stop(service: string, signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
-    const group = this.#servers.get(service)
-    this.#servers.delete(service)
+    const group = this.servers().get(service)
     if (group === undefined || !isRunning(group)) return
     process.kill(-group, signal)
     while (isRunning(group)) await pause(50)
@@ -125,15 +102,24 @@ export class Machine {
 
   /** Suspends all servers for a time. */
   async suspend(ms: number): Promise<void> {
-    for (const group of this.#servers.values()) process.kill(-group, 'SIGSTOP')
+    const running = [...this.servers().values()].filter(isRunning)
+    for (const group of running) process.kill(-group, 'SIGSTOP')
     await pause(ms)
-    for (const group of this.#servers.values()) process.kill(-group, 'SIGCONT')
+    for (const group of running) process.kill(-group, 'SIGCONT')
+  }
+
+  /** Returns the process groups of the servers that were started, by name. */
+  protected servers(): Map<string, number> {
+    return new Map(this.#jobs === undefined ? [] : [['jobs', this.#jobs]])
+  }
+
+  /** Returns the words that run a program on this machine. */
+  protected prefix(): string[] {
+    return this.#namespace === null ? [] : ['ip', 'netns', 'exec', this.#namespace]
   }
 
   #spawn(script: string, log: string) {
-    const shell = ['bash', '-e', '-o', 'pipefail', '-c', script]
-    const [program, ...args] =
-      this.#namespace === null ? shell : ['ip', 'netns', 'exec', this.#namespace, ...shell]
+    const [program, ...args] = [...this.prefix(), 'bash', '-e', '-o', 'pipefail', '-c', script]
     const out = openSync(log, 'a')
     const PATH = `${this.#directory}/bin:${resolve('bin')}:${process.env['PATH']}`
     // The operator's home directory, with its contexts, is the same on all machines.
@@ -145,16 +131,4 @@ export class Machine {
       stdio: ['ignore', out, out]
     })
   }
-}
-
-/** Installs stand-ins for the programs that would need real machines and users. */
-export function installRemoteShell(directory: string): void {
-  const programs = {
-    ssh: `exec sh -c "$(printf %s "$2" | sed "s|/etc/ledgermq|${directory}/$1&|g")"`,
-    sudo: 'exec "$@"',
-    chown: 'true'
-  }
-  for (const name of ['bin', 'home']) mkdirSync(`${directory}/${name}`)
-  for (const [name, line] of Object.entries(programs))
-    writeFileSync(`${directory}/bin/${name}`, `#!/bin/sh\n${line}\n`, { mode: 0o755 })
 }

@@ -1,35 +1,34 @@
 /**
- * Runs the recipes of docs/operating, line by line, on a cluster with TLS and accounts:
- * `scripts/suite.sh operating`. Only placeholders and example values are replaced. Needs iproute2, procps, OpenSSL
- * and namespaces.
+ * Runs the recipes of docs/operating, line by line, from the release archive: `scripts/suite.sh
+ * operating`. Only placeholders and example values are replaced. Needs root, iproute2, procps, curl,
+ * a JDK 17 and Maven.
  */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import process from 'node:process'
 import { findProgram } from '../../helpers/needs.ts'
 import { KEYS, ObjectStore } from '../../helpers/objectStores.ts'
-import { isInside, runInside } from '../chaos/isolation.ts'
-import { productionPage } from '../production/definition.ts'
-import { Cluster } from './cluster.ts'
-import { type Machine, until } from './machines.ts'
+import { isInside } from '../chaos/isolation.ts'
+import { buildDefaultClients, classPathOf, interopFolder } from '../interop/defaultClients.ts'
+import { Cluster, production, runWithArchive } from './cluster.ts'
+import type { Host } from './hosts.ts'
+import { until } from './machines.ts'
 import { Page } from './pages.ts'
 
-if (!isInside()) process.exit(await runInside())
+const JAVA_CLIENT = '5.5.1'
+if (!isInside()) {
+  await buildDefaultClients(JAVA_CLIENT)
+  process.exit(await runWithArchive())
+}
 const { default: t } = await import('tap')
 t.setTimeout(3_600_000)
 t.bail = true
 
 const NAMES = ['backup', 'raft', 'second-site', 'scaling', 'tiered-storage'] as const
-const pages = [productionPage, ...NAMES.map(name => new Page(name))]
-const [production, backup, raft, site, scaling, tiered] = pages as [
-  Page,
-  Page,
-  Page,
-  Page,
-  Page,
-  Page
-]
+const others = NAMES.map(name => new Page(name))
+const [backup, raft, site, scaling, tiered] = others as [Page, Page, Page, Page, Page]
+const pages = [production, ...others]
 const troubleshooting = new Page('troubleshooting')
 const STORE = '/var/lib/ledgermq/store'
 const RECIPE = { timeout: 900_000 }
@@ -42,24 +41,78 @@ const [m0, m1, m2, spare] = machines
 const run = (script: string): Promise<string> => workstation.run(script)
 const members = [m0, m1, m2]
 
-async function wipe(machine: Machine): Promise<void> {
+async function wipe(machine: Host): Promise<void> {
   await machine.kill('broker')
   await machine.run(`rm -rf ${STORE}`)
 }
 
-/** Waits until the temporary broker of a recipe is in its name server's routes. */
-async function temporaryBroker(): Promise<void> {
-  await until('its route', () => m0.run('mqadmin topicRoute -n 10.0.0.11:19876 -t Orders'))
+/** Runs lines in the shell in which a recipe has started its temporary servers. */
+function besideTemporary(script: string): Promise<string> {
+  return m0.run(`${backup.line('export ROCKETMQ_HOME')}\n${script}`)
 }
 
-t.test('three machines, step by step', RECIPE, async t => {
-  await cluster.setUp()
-  await cluster.send('first')
+/** Waits until the temporary broker of a recipe is in its name server's routes. */
+async function temporaryBroker(): Promise<void> {
+  await until('its route', () => besideTemporary('mqadmin topicRoute -n 10.0.0.11:19876 -t Orders'))
+}
+
+/** Returns a program that sends one message with the `producer` that these lines create. */
+function javaProgram(lines: string): string {
+  return `import org.apache.rocketmq.acl.common.*;
+    import org.apache.rocketmq.client.producer.*;
+    import org.apache.rocketmq.common.message.Message;
+    class Send {
+      public static void main(String[] args) throws Exception {
+        var password = "of-shop";
+        ${lines}
+        producer.setSendMsgTimeout(60_000);
+        producer.setMqClientApiTimeout(60_000);
+        try {
+          producer.start();
+          System.out.println(producer.send(new Message("Orders", "\\"first\\"".getBytes())));
+        } finally {
+          producer.shutdown();
+        }
+      }
+    }`
+}
+
+t.test('three machines: one init, a copy and an install for each, and a check', RECIPE, async t => {
+  const printed = await cluster.setUp()
+  t.match(await run('mqadmin check'), /^OK: broker-a is led by n., 3 of 3 members are up\n$/)
+  t.strictSame(
+    members.map(machine => machine.services()),
+    [['broker', 'console', 'namesrv'], ['broker', 'namesrv'], ['broker']]
+  )
+  t.match(await m2.run('ls /etc/systemd/system/multi-user.target.wants'), 'ledgermq-broker')
+  t.equal(await m0.run('find /etc/ledgermq -type f -perm /077 ! -name "*.pem"'), '')
+  const application = production.block('createUser')
+  for (const line of application.trim().split('\n').slice(1)) t.match(printed, line)
+  await run(`echo of-shop >shop-password.txt\n${application}`)
+  const chinese = readFileSync('docs/zh-CN/production.md', 'utf8').replace(/^ +/gm, '')
+  for (const block of [production.block('mqadmin init'), application]) t.match(chinese, block)
+
+  const example = /^\/\/ (java .*)\n([^`]*)/m.exec(readFileSync('docs/start/clients.md', 'utf8'))!
+  workstation.write('/home/Send.java', javaProgram(example[2]!))
+  const classPath = classPathOf(interopFolder(`failover-${JAVA_CLIENT}`))
+  const java = `cd prod; ${example[1]} -XX:TieredStopAtLevel=1 -cp ${classPath} ../Send.java`
+  t.match(await until('a send from Java', () => run(java)), 'SEND_OK')
   t.strictSame(await cluster.bodies(), ['first'])
-  const outsider = 'XDG_CONFIG_HOME=/none mqadmin sendMessage -n 10.0.0.11:9876 -t Orders -p no'
-  t.not((await workstation.attempt(outsider)).status, 0, 'accounts are enforced')
-  const plain = await workstation.attempt('JAVA_OPT_EXT= mqadmin check')
+
+  await m0.hasStarted('console')
+  const { passwords } = JSON.parse(workstation.read('/home/prod/cluster.json'))
+  const topics = 'curl -sf http://127.0.0.1:8082/api/topics'
+  t.match(await m0.run(`${topics} -u admin:${passwords.console}`), '"Orders"')
+  t.not((await m0.attempt(topics)).status, 0, 'the console needs a login')
+  const targets = workstation.read('/home/prod/prometheus.yml').match(/[\d.]+:5557/g)!
+  for (const target of targets) t.match(await run(`curl -sf ${target}/metrics`), 'ledgermq_')
+
+  const outsider = 'export XDG_CONFIG_HOME=$PWD/outsider; mqadmin'
+  const plain = await workstation.attempt(`${outsider} check -n 10.0.0.11:9876`)
   t.match(plain.output, /TLS/, 'TLS is enforced')
+  await run(`${outsider} context no -n 10.0.0.11:9876 --caFile prod/clients-ca.pem`)
+  const anonymous = await workstation.attempt(`${outsider} sendMessage -t Orders -p no`)
+  t.match(anonymous, { status: 1, output: /code 16|account/ }, 'accounts are enforced')
   await run(new Page('monitoring').line('mqadmin check'))
   await run(new Page('upgrades').line('mqadmin raftStatus'))
   const followerReads = scaling.line('-k slaveReadEnable')
@@ -76,17 +129,17 @@ t.test('a deleted topic is recovered from a backup', RECIPE, async t => {
   await run(backup.line('-d /backups -k 14'))
   t.match(await m0.run(backup.block('old-store', time)), /as of .* UTC\+00:00/)
   await temporaryBroker()
-  await m0.run(backup.block('copyMessages'))
+  await besideTemporary(backup.block('copyMessages'))
   await m0.kill('jobs')
   t.strictSame(await cluster.bodies(), ['first', 'second'])
 })
 
 t.test("troubleshooting's remedies", RECIPE, async t => {
   const application = `import { connect, DeadLetter } from '${resolve('build/client/index.js')}'
-    ${production.block('await connect', { 'clients-ca.pem': `${directory}/home/mq-certificates/clients-ca.pem` })}
+    ${production.block('await connect', { 'clients-ca.pem': 'prod/clients-ca.pem' })}
     mq.on('deadLetter', () => process.exit(0))
     await mq.consume('Orders', { group: 'shop-billing' }, () => { throw new DeadLetter('no') })`
-  writeFileSync(`${workstation.root}/application.mjs`, application)
+  workstation.write('/home/application.mjs', application)
   await run('SHOP_PASSWORD=of-shop timeout 100 node application.mjs')
   const values = { '<group>': 'shop-billing', '<topic>': 'Orders', 'yyyy-MM-dd#HH:mm:ss:SSS': '0' }
   const commands = ['check -n', 'skipAccumulated', 'resetOffset', 'resendDead', 'report']
@@ -95,22 +148,28 @@ t.test("troubleshooting's remedies", RECIPE, async t => {
 })
 
 t.test('a member is added, becomes the leader, and is removed', RECIPE, async t => {
-  await cluster.install(spare, 'n3')
-  cluster.edit(spare, text => text.replace(/^dLegerPeers=.*/m, '$&;n3-10.0.0.14:40911'))
-  await spare.start('broker')
+  const three = 'mqadmin init -d prod -m 10.0.0.11,10.0.0.12,10.0.0.13'
+  await run(`${three},10.0.0.14`)
+  await cluster.install(spare)
   await run(raft.line('raftAddMember -c RaftCluster -i n3'))
   await run(raft.line('raftTransferLeader -c', { n2: 'n3' }))
   t.match(await run(raft.line('raftStatus -n')), /#Leader +n3/)
   await run(raft.line('raftRemoveMember -c', { n1: 'n3' }))
-  await wipe(spare)
+  await run(three)
+  await cluster.discard(spare)
   await cluster.healthy()
 })
 
 t.test('a second site: a drill, then a loss, the failback and its quarantine', RECIPE, async t => {
-  await cluster.install(spare, 's10')
+  const authority = 'prod/authorities/members/broker-a'
+  const conf = `prod/${spare.address}/conf`
+  await run(`cp -r prod/${m2.address} prod/${spare.address}
+    mqadmin raftCertificates -d ${authority} -i s10
+    for part in key pem; do mv ${authority}/s10.$part ${conf}/member.$part; done`)
   const group = /^(enableDLegerCommitLog|dLegerPeers|dLegerSelfId)=.*\n/gm
-  cluster.edit(spare, text => text.replace(group, '') + site.block('brokerRole'))
-  await spare.start('broker')
+  const file = `/home/${conf}/broker.conf`
+  workstation.write(file, workstation.read(file).replace(group, '') + site.block('brokerRole'))
+  await cluster.install(spare)
   await cluster.reports(/4 of 4 members/)
   await run(site.line('mqadmin haStatus'))
   await run(site.block('siteFailback'))
@@ -131,13 +190,13 @@ t.test('a second site: a drill, then a loss, the failback and its quarantine', R
   const found = /n0 .*Orders 1.*?\((\d{13})\).*: (\S+)$/m.exec(report)
   if (found === null) throw new Error(report)
   t.strictSame(await cluster.bodies(), ['first', 'second', 'third'])
-  await m0.run(site.block('raftRestore', { '<directory>': found[2]!.replace(m0.root, '') }))
+  await m0.run(site.block('raftRestore', { '<directory>': found[2]! }))
   await temporaryBroker()
-  await m0.run(site.block('copyMessages', { 1798261200123: found[1]! }))
+  await besideTemporary(site.block('copyMessages', { 1798261200123: found[1]! }))
   await m0.kill('jobs')
   t.strictSame(await cluster.bodies(), ['first', 'second', 'third', 'unreplicated'])
   await run(raft.line('raftRemoveMember -c', { n1: 's10' }))
-  await wipe(spare)
+  await cluster.discard(spare)
   for (const machine of members) await machine.run(`rm -rf ${STORE}/ahead-*`)
 })
 
@@ -193,35 +252,51 @@ t.test('the whole group is restored from a backup', RECIPE, async t => {
 })
 
 t.test('a group is added, and gets queues of a static topic', RECIPE, async t => {
-  await cluster.install(spare, 'n3')
-  const own = (text: string) =>
-    text
-      .replaceAll('broker-a', 'broker-b')
-      .replace(/^dLegerPeers=.*/m, 'dLegerPeers=n3-10.0.0.14:40911')
-  cluster.edit(spare, own)
-  await spare.start('broker')
+  await run(production.line('-g broker-b -m', { '10.0.0.21,10.0.0.22,10.0.0.23': spare.address }))
+  await cluster.install(spare)
   const values = { '<its brokerName>': 'broker-b', '<brokerName>': 'broker-b', Orders: 'Static' }
   await until('its registration', () => run(scaling.line('spreadTopics -b', values)))
   const groups = { ...values, 'RaftNode00,RaftNode01': 'broker-a' }
   await run(scaling.block('updateStaticTopic -c', groups))
   await t.resolves(run(`${scaling.line('drainBrokerGroup -b', values)} --routeWait 0`))
-  await wipe(spare)
+  await spare.kill()
   await until('its removal', () => run(scaling.line('removeBrokerGroup -b', values)))
+  await run(production.line('-g broker-b --remove'))
+  await cluster.discard(spare)
 })
 
 t.test('a machine is replaced by one with another address', RECIPE, async t => {
   const before = await cluster.bodies()
   await m0.kill()
-  await cluster.install(spare, 'n0')
-  cluster.edit(spare, text => text.replace(m0.address, spare.address))
-  const environment = spare.read('/etc/ledgermq/environment')
-  spare.write('/etc/ledgermq/environment', environment.replace(m0.address, spare.address))
-  await spare.start('namesrv')
-  await spare.start('broker')
+  const [init, , update] = production.block('raftUpdateMember').split('\n')
+  t.match(await run(init!), update!)
+  await cluster.install(spare)
   await until('a leader', () => run('mqadmin topicStatus -t Orders'))
-  await run(production.block('raftUpdateMember'))
-  await cluster.reports(/3 of 3 members/)
+  await run(update!)
+  cluster.edit(m1, text => `${text}shutdownGraceSeconds=30\n`)
+  for (const machine of [m1, m2]) {
+    await cluster.reports(/3 of 3 members/)
+    await cluster.install(machine)
+  }
+  t.match(m1.read('/etc/ledgermq/broker.conf'), /n0-10.0.0.14:.*shutdownGraceSeconds=30/s)
+  t.notMatch(await cluster.reports(/3 of 3 members/), m0.address)
+  t.strictSame(spare.services(), ['broker', 'console', 'namesrv'])
   t.strictSame(await cluster.bodies(), before)
+})
+
+t.test('certificates are renewed without a restart, and a proxy is added', RECIPE, async t => {
+  const presented = (): Promise<string> =>
+    run(`node -e "const socket = tls.connect(10911, '${m1.address}', { rejectUnauthorized: false },
+      () => { console.log(socket.getPeerCertificate().serialNumber); process.exit() })"`)
+  const [serial, pid] = [await presented(), m1.read('/var/lib/units/ledgermq-broker.pid')]
+  await run(production.line('prod --renew'))
+  await cluster.install(m1)
+  await until('the new certificate', async () => (await presented()) !== serial)
+  t.equal(m1.read('/var/lib/units/ledgermq-broker.pid'), pid)
+  await run(production.line('-d prod --with proxy'))
+  await cluster.install(m1)
+  t.ok(await m1.hasStarted('proxy'))
+  await cluster.reports(/3 of 3 members/)
 })
 
 const hasStore = findProgram('weed') !== undefined
