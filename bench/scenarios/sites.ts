@@ -57,7 +57,13 @@ const eventually = (holds: () => Promise<boolean> | boolean): Promise<boolean> =
 /** This process is in the second site. Returns the link to the first. */
 async function layLink(): Promise<ReturnType<typeof spawn>> {
   const program = join(directory, 'delayLink')
-  execFileSync('cc', ['-O2', '-o', program, join(root, 'bench', 'scenarios', 'delayLink.c')])
+  execFileSync('cc', [
+    '-O2',
+    '-pthread',
+    '-o',
+    program,
+    join(root, 'bench', 'scenarios', 'delayLink.c')
+  ])
   const link = spawn(program, ['near', 'far', String(Number(options.trip) / 2)])
   children.add(link)
   await once(link.stdout, 'data')

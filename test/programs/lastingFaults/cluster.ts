@@ -39,7 +39,13 @@ export interface ClusterOptions {
 export function buildTools(folder: string): void {
   const library = ['-shared', '-fPIC', '-o', join(folder, 'slowSync.so')]
   execFileSync('cc', ['-O2', ...library, 'test/helpers/slowSync.c', '-ldl'])
-  execFileSync('cc', ['-O2', '-o', join(folder, 'delayLink'), 'bench/scenarios/delayLink.c'])
+  execFileSync('cc', [
+    '-O2',
+    '-pthread',
+    '-o',
+    join(folder, 'delayLink'),
+    'bench/scenarios/delayLink.c'
+  ])
 }
 
 /** The nodes of a chaos run, with disks and links whose speed can be set. */
