@@ -4,6 +4,7 @@
  *
  *   npm run bench -- [--quick] [--rows LIST] [--seconds 10] [--rounds 5]
  *     [--peers nats,rocketmq,rocketmq5,kafka] [--space warm,fresh] [--no-floor] [--json FILE]
+ *     [--zones [RTT_MS,FSYNC_MS]]
  *   npm run bench -- --guard
  *
  * bench/usage.md describes the rows, the columns and the other options. Our clusters use

@@ -2,8 +2,9 @@ import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
+import process from 'node:process'
 import { fileURLToPath } from 'node:url'
-import type { Load, Space, Timing } from '../harness/options.ts'
+import type { Load, Space, Timing, ZoneDelays } from '../harness/options.ts'
 import {
   Children,
   loadArgs,
@@ -12,6 +13,7 @@ import {
   runLoad,
   type System
 } from '../harness/system.ts'
+import { Zones } from '../harness/zones.ts'
 import type { Report } from '../loads/window.ts'
 
 const NODE_PROGRAM = join(dirname(fileURLToPath(import.meta.url)), 'barePipeline.js')
@@ -21,20 +23,23 @@ export class Floor implements System {
   readonly name: string
   readonly space: Space
   readonly #children = new Children()
+  readonly #zones: Zones
   #directory = ''
   #address = ''
   #pids: number[] = []
 
-  constructor(space: Space) {
+  constructor(space: Space, zones: ZoneDelays | null = null) {
+    this.#zones = new Zones(zones)
     this.space = space
     this.name = `floor, ${space}`
   }
 
   async start(): Promise<null> {
     this.#directory = await makeDirectory('floor')
-    const followers = [this.#fork('follower', 'f1'), this.#fork('follower', 'f2')]
+    const disk = await this.#zones.slowDisk()
+    const followers = [this.#fork('follower', 'f1', disk), this.#fork('follower', 'f2', disk)]
     const followerPorts = await Promise.all(followers.map(portOf))
-    const leader = this.#fork('leader', 'leader')
+    const leader = this.#fork('leader', 'leader', await this.#zones.start(followerPorts))
     leader.send({ followers: followerPorts })
     this.#address = `127.0.0.1:${await portOf(leader)}`
     this.#pids = [leader, ...followers].map(({ pid }) => pid!)
@@ -61,11 +66,18 @@ export class Floor implements System {
 
   async stop(): Promise<void> {
     await this.#children.stop()
+    await this.#zones.stop()
     if (this.#directory !== '') await rm(this.#directory, { recursive: true, force: true })
   }
 
-  #fork(role: 'leader' | 'follower', file: string): ChildProcess {
-    const child = fork(NODE_PROGRAM, [role, this.space, join(this.#directory, file)])
+  #fork(
+    role: 'leader' | 'follower',
+    file: string,
+    variables: Record<string, string>
+  ): ChildProcess {
+    const child = fork(NODE_PROGRAM, [role, this.space, join(this.#directory, file)], {
+      env: { ...process.env, ...variables }
+    })
     this.#children.add(child)
     return child
   }

@@ -9,7 +9,7 @@ import { Processes } from '../../src/launch/fastTry/processes.ts'
 import type { FastTrySession } from '../../src/launch/fastTry/session.ts'
 import { MEMORY_VARIABLE } from '../../src/launch/startup/memory.ts'
 import { createRealPlatform, writeMemberCertificates } from '../../src/platform/index.ts'
-import { LOADS, type Load, type Space, type Timing } from '../harness/options.ts'
+import { LOADS, type Load, type Space, type Timing, type ZoneDelays } from '../harness/options.ts'
 import { rested } from '../harness/processes.ts'
 import {
   ACCOUNTS,
@@ -26,6 +26,7 @@ import {
   type System,
   type Target
 } from '../harness/system.ts'
+import { Zones } from '../harness/zones.ts'
 import type { Report } from '../loads/window.ts'
 
 export const QUEUES = 4
@@ -68,6 +69,7 @@ export interface Variant {
   readonly checkout?: string
   /** The memory budget of each server. Default: the machine's memory. */
   readonly memoryMib?: number
+  readonly zones?: ZoneDelays | null
 }
 
 /**
@@ -84,6 +86,9 @@ export class LedgerMq implements System {
   readonly #position: number
   /** Lines that the brokers' configuration has besides. */
   readonly #settings: readonly string[]
+  readonly #zones: Zones
+  /** Variables that the servers get besides those of this process. */
+  #variables: Record<string, string> = {}
   #session: FastTrySession | null = null
 
   /** `settings`: `key=value` each, for the configuration of all three brokers. */
@@ -91,11 +96,12 @@ export class LedgerMq implements System {
     space: Space,
     position: keyof typeof POSITIONS | number = space,
     settings: readonly string[] = [],
-    { security = 'open', checkout, memoryMib }: Variant = {}
+    { security = 'open', checkout, memoryMib, zones = null }: Variant = {}
   ) {
     this.security = security
     this.#root = this.#checkout = resolve(checkout ?? '.')
     this.#memoryMib = memoryMib
+    this.#zones = new Zones(zones)
     this.space = space
     this.#position = typeof position === 'number' ? position : POSITIONS[position]
     this.#settings = [
@@ -122,20 +128,26 @@ export class LedgerMq implements System {
       mqadmin: async () => 0
     }
     await run(this.#session, 'clean', null)
-    // The servers inherit the variables of this process.
-    const { env } = process
-    process.env = { ...env }
-    if (this.#memoryMib !== undefined) process.env[MEMORY_VARIABLE] = String(this.#memoryMib)
+    const raftPorts = layout.brokers.flatMap(({ port, ports }) => ports.filter(p => p !== port))
+    this.#variables = await this.#zones.start(raftPorts)
+    if (this.#memoryMib !== undefined) this.#variables[MEMORY_VARIABLE] = String(this.#memoryMib)
     if (this.security === 'tls') {
       await writeMemberCertificates(platform.disk, this.#root, ['n0', 'n1', 'n2'], false)
-      process.env['JAVA_OPT_EXT'] = `${env['JAVA_OPT_EXT'] ?? ''} -Dtls.enable=true`
+      this.#variables['JAVA_OPT_EXT'] = `${process.env['JAVA_OPT_EXT'] ?? ''} -Dtls.enable=true`
     }
-    await run(this.#session, 'start', null).finally(() => {
-      process.env = env
-    })
+    await this.#withVariables(() => run(this.#session!, 'start', null))
     if (this.security !== 'open') await this.#createUser()
     await this.createTopics(LOADS.map(({ topic }) => topic))
     return null
+  }
+
+  /** Runs `launch` with the servers' variables, which they inherit from this process. */
+  async #withVariables(launch: () => Promise<unknown>): Promise<void> {
+    const { env } = process
+    process.env = { ...env, ...this.#variables }
+    await launch().finally(() => {
+      process.env = env
+    })
   }
 
   /** @throws when one of them is not known to the name server in time. */
@@ -184,6 +196,7 @@ export class LedgerMq implements System {
 
   async stop(): Promise<void> {
     if (this.#session !== null) await run(this.#session, 'clean', null)
+    await this.#zones.stop()
     if (this.#root !== this.#checkout) await rm(this.#root, { recursive: true, force: true })
   }
 
@@ -265,7 +278,9 @@ export class LedgerMq implements System {
   /** Starts all three at once; resolves when each has opened its port. */
   async startBrokers(): Promise<void> {
     const { layout, processes } = this.#session!
-    await Promise.all(layout.brokers.map(member => processes.start(member)))
+    await this.#withVariables(() =>
+      Promise.all(layout.brokers.map(member => processes.start(member)))
+    )
   }
 
   async #address(): Promise<string[]> {

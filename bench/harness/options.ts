@@ -37,6 +37,7 @@ export interface Timing {
  */
 const USUAL_ROWS = ['services', '1k', '128', 'single', 'batch', 'consume'] as const
 const FURTHER_ROWS = [
+  'threads',
   'secured',
   'tls',
   'half',
@@ -65,7 +66,15 @@ const AFTER_1K: readonly RowName[] = [
 ]
 
 /** Rows that `--pairs` can measure. */
-const PAIRED_ROWS: readonly RowName[] = ['1k', '128', 'single', 'batch', 'secured', 'tls']
+const PAIRED_ROWS: readonly RowName[] = [
+  '1k',
+  '128',
+  'single',
+  'batch',
+  'threads',
+  'secured',
+  'tls'
+]
 
 export const LOADS: readonly Load[] = [
   {
@@ -120,6 +129,14 @@ export const PEERS = [
 ] as const
 export type PeerName = (typeof PEERS)[number]
 
+/** What `--zones` adds to the machine's own times. */
+export interface ZoneDelays {
+  /** Between two members. */
+  roundTripMs: number
+  /** Of each fsync, msync and write with O_DSYNC. */
+  fsyncMs: number
+}
+
 /** How much the rows of their name are about. */
 export interface Sizes {
   /** `backlog-read`, `read-during`: MiB of messages. */
@@ -164,6 +181,10 @@ export interface Options {
   pairs: number
   /** `key=value` each, for the configuration of our brokers. */
   settings: string[]
+  /** Null without `--zones`. */
+  zones: ZoneDelays | null
+  /** `java`: threads of the producer. */
+  javaThreads: number
   sizes: Sizes
   /** `services`: messages a second, ascending. */
   rates: number[]
@@ -204,11 +225,18 @@ const GROUPS_MAX = 1_000
 const TOPICS_MAX = 10_000
 const TAGS_MAX = 1_000
 const RATE_MAX = 1_000_000
+const JAVA_THREADS = 64
+const JAVA_THREADS_MAX = 1_024
+const ZONES = '1,1'
+const ZONE_DELAY_MS_MAX = 100
 
 /** @throws Error with a sentence for the user. */
 export function parseOptions(argv: readonly string[]): Options {
   const { values } = parseArgs({
-    args: [...argv],
+    // `parseArgs` has no optional values.
+    args: argv.map((word, i) =>
+      word === '--zones' && (argv[i + 1] ?? '--').startsWith('--') ? `--zones=${ZONES}` : word
+    ),
     options: {
       quick: { type: 'boolean', default: false },
       guard: { type: 'boolean', default: false },
@@ -222,6 +250,8 @@ export function parseOptions(argv: readonly string[]): Options {
       against: { type: 'string', multiple: true, default: [] },
       pairs: { type: 'string' },
       set: { type: 'string', multiple: true, default: [] },
+      zones: { type: 'string' },
+      'java-threads': { type: 'string' },
       'read-mib': { type: 'string' },
       'log-mib': { type: 'string' },
       backlog: { type: 'string' },
@@ -251,8 +281,20 @@ export function parseOptions(argv: readonly string[]): Options {
     throw new Error('--space none leaves ours out, which these rows are about.')
   }
   const unpaired = rows.find(row => !PAIRED_ROWS.includes(row))
-  if (values.pairs !== undefined && (unpaired !== undefined || values.peers !== '')) {
-    throw new Error(`--pairs needs --rows of ${PAIRED_ROWS.join(', ')}, and no --peers.`)
+  if (values.pairs !== undefined && unpaired !== undefined) {
+    throw new Error(`--pairs needs --rows of ${PAIRED_ROWS.join(', ')}.`)
+  }
+  const peers = names('peers', values.peers, PEERS)
+  const hasSlices = values.pairs !== undefined && LOADS.some(({ row }) => rows.some(r => r === row))
+  if (hasSlices && peers.length > 0) {
+    throw new Error('--pairs measures --peers only in the row threads.')
+  }
+  if (values.zones !== undefined && values.guard) {
+    throw new Error('--guard has its limit for the loopback: leave --zones out.')
+  }
+  const otherPeer = peers.find(peer => !peer.startsWith('rocketmq'))
+  if (otherPeer !== undefined && values.zones !== undefined) {
+    throw new Error(`--zones cannot delay ${otherPeer}: leave it out of --peers.`)
   }
   return {
     mode: values.guard ? 'guard' : 'table',
@@ -261,12 +303,14 @@ export function parseOptions(argv: readonly string[]): Options {
     warmupSeconds: times.warmupSeconds,
     halfSeconds: whole('half-seconds', values['half-seconds'], seconds, SECONDS_MAX),
     rounds: whole('rounds', values.rounds, times.rounds, ROUNDS_MAX),
-    peers: names('peers', values.peers, PEERS),
+    peers,
     spaces: [...spaces],
     floor: !values['no-floor'],
     against: values.against,
     pairs: whole('pairs', values.pairs, 0, ROUNDS_MAX),
     settings: values.set,
+    zones: values.zones === undefined ? null : zoneDelays(values.zones),
+    javaThreads: whole('java-threads', values['java-threads'], JAVA_THREADS, JAVA_THREADS_MAX),
     sizes: {
       readMib: whole('read-mib', values['read-mib'], sizes.readMib, MIB_MAX),
       logMib: whole('log-mib', values['log-mib'], sizes.logMib, MIB_MAX),
@@ -300,6 +344,16 @@ function rowNames(text: string): RowName[] {
   const hasNoLoad = asked.length > 0 && asked.every(row => row === 'secured' || row === 'tls')
   const needed = hasNoLoad || asked.some(row => AFTER_1K.includes(row)) ? ['1k'] : []
   return ROWS.filter(row => asked.includes(row) || needed.includes(row))
+}
+
+function zoneDelays(text: string): ZoneDelays {
+  const [roundTripMs = 0, fsyncMs = 0] = text.split(',').map(Number)
+  const isValid = /^[\d.]+,[\d.]+$/.test(text)
+  if (isValid && Math.max(roundTripMs, fsyncMs) <= ZONE_DELAY_MS_MAX)
+    return { roundTripMs, fsyncMs }
+  throw new Error(
+    `--zones ${text}: give the round trip and the fsync in ms, from 0 to ${ZONE_DELAY_MS_MAX} each, such as 0.3,1.`
+  )
 }
 
 function whole(name: string, text: string | undefined, otherwise: number, max: number): number {

@@ -3,6 +3,7 @@ import { mkdir, mkdtemp, readFile, rename, rm } from 'node:fs/promises'
 import { delimiter, join } from 'node:path'
 import process from 'node:process'
 import { promisify } from 'node:util'
+import type { Load } from '../harness/options.ts'
 import { costs, cpuOf, watchedProcesses } from '../harness/processes.ts'
 import { type Security, USER } from '../harness/security.ts'
 import { Children, makeDirectory, pidArgs, type Target } from '../harness/system.ts'
@@ -16,7 +17,6 @@ const PACKAGE = 'example/src/main/java/org/apache/rocketmq/example/benchmark'
 const SOURCES = ['Producer.java', 'AclClient.java'].map(name => `${PACKAGE}/${name}`)
 const REPOSITORY = 'https://github.com/apache/rocketmq.git'
 const TAG = `rocketmq-all-${CLIENT_VERSION}`
-const THREADS = 64
 const HEAP = '1g'
 /** It prints what it sent in the ten seconds before. */
 const SECONDS_PER_LINE = 10
@@ -76,12 +76,11 @@ export function producerLines(output: string): ProducerLine[] {
   }))
 }
 
-/** Runs it until its rate is level, then for as many lines as the seconds need. Its latencies are means, and are left out. */
+/** Runs it until its rate is level, then for as many lines as the seconds need. It has a thread for each of the load's `inflight`. Its latencies are means, and are left out. */
 export async function measureProducer(
   classPath: string,
   target: Target,
-  topic: string,
-  sizeBytes: number,
+  { topic, sizeBytes, inflight: threads }: Load,
   seconds: number,
   security: Security = 'open'
 ): Promise<Report> {
@@ -90,7 +89,7 @@ export async function measureProducer(
   try {
     const file = join(directory, 'out')
     const java = [`-Xms${HEAP}`, `-Xmx${HEAP}`, ...JAVA_17_FLAGS, `-Duser.home=${directory}`]
-    const load = ['-n', target.nameServer, '-t', topic, '-s', `${sizeBytes}`, '-w', `${THREADS}`]
+    const load = ['-n', target.nameServer, '-t', topic, '-s', `${sizeBytes}`, '-w', `${threads}`]
     if (security !== 'open') load.push('-a', 'true', '-ak', USER.accessKey, '-sk', USER.secretKey)
     if (security === 'tls') java.push('-Dtls.enable=true')
     const child = children.spawn('java', [...java, '-cp', classPath, MAIN, ...load], file)

@@ -6,7 +6,7 @@ import process from 'node:process'
 import { promisify } from 'node:util'
 import { Admin } from '../../src/client/index.ts'
 import { createRealPlatform } from '../../src/platform/index.ts'
-import { LOADS, type Load, type Timing } from '../harness/options.ts'
+import { LOADS, type Load, type Timing, type ZoneDelays } from '../harness/options.ts'
 import {
   ACCOUNTS,
   createUser,
@@ -27,6 +27,7 @@ import {
   until
 } from '../harness/system.ts'
 import { JVM_WARM_UP_SECONDS } from '../harness/warmUp.ts'
+import { Zones } from '../harness/zones.ts'
 import type { Report } from '../loads/window.ts'
 
 const exec = promisify(execFile)
@@ -81,6 +82,7 @@ export class RocketMq implements System {
   readonly #version: string
   readonly #mode: 'dledger' | 'controller'
   readonly #children = new Children()
+  readonly #zones: Zones
   #directory: string
   readonly #isKept: boolean
   #namesrvAddress = ''
@@ -100,8 +102,10 @@ export class RocketMq implements System {
     heap = '1g',
     more = [] as readonly string[],
     security = 'open' as Security,
-    directory = ''
+    directory = '',
+    zones = null as ZoneDelays | null
   } = {}) {
+    this.#zones = new Zones(zones)
     this.#directory = directory
     this.#isKept = directory !== ''
     this.security = security
@@ -136,12 +140,15 @@ export class RocketMq implements System {
     )
     this.#java(classPath.text, '512m', 'org.apache.rocketmq.namesrv.NamesrvStartup', namesrvFile)
 
-    for (let i = 0; i < NODES; i += 1) {
-      const port = firstPort + i * PORTS_PER_BROKER + 2
+    const ports = Array.from({ length: NODES }, (_, i) => firstPort + i * PORTS_PER_BROKER + 2)
+    const variables = await this.#zones.start(
+      ports.map((port, i) => (this.#mode === 'dledger' ? raftPort + i : haPortOf(port)))
+    )
+    for (const [i, port] of ports.entries()) {
       const file = join(this.#directory, `broker-n${i}.conf`)
       await writeFile(file, this.#config(i, port, this.#namesrvAddress, peers))
       const main = 'org.apache.rocketmq.broker.BrokerStartup'
-      this.#brokers.set(port, this.#java(classPath.text, this.#heap, main, file))
+      this.#brokers.set(port, this.#java(classPath.text, this.#heap, main, file, variables))
     }
     const hasUsers = this.security !== 'open' && this.#version >= '5'
     this.#admin = new Admin({
@@ -165,6 +172,7 @@ export class RocketMq implements System {
     return runLoad('loads/sendLoad.js', [
       ...['--address', address, '--topic', load.topic],
       ...['--batch', String(load.batch), '--queues', String(QUEUES), '--security', this.security],
+      ...(load.rotate ? ['--rotate'] : []),
       ...loadArgs(load, timing),
       ...pidArgs(leaderPid, followerPids)
     ])
@@ -195,16 +203,23 @@ export class RocketMq implements System {
   async stop(): Promise<void> {
     await this.#admin?.close()
     await this.#children.stop()
+    await this.#zones.stop()
     if (this.#directory !== '' && !this.#isKept)
       await rm(this.#directory, { recursive: true, force: true })
   }
 
-  #java(classPath: string, heap: string, main: string, config: string): ChildProcess {
+  #java(
+    classPath: string,
+    heap: string,
+    main: string,
+    config: string,
+    variables: Record<string, string> = {}
+  ): ChildProcess {
     const args = [
       ...[`-Xms${heap}`, `-Xmx${heap}`, ...JAVA_17_FLAGS],
       ...[`-Duser.home=${this.#directory}`, '-cp', classPath, main, '-c', config]
     ]
-    const env = { ROCKETMQ_HOME: this.#directory }
+    const env = { ROCKETMQ_HOME: this.#directory, ...variables }
     return this.#children.spawn('java', args, `${config}.out`, env)
   }
 
@@ -249,13 +264,17 @@ controllerStorePath=${directory}/controller
 `
 }
 
+function haPortOf(listenPort: number): number {
+  return listenPort + 1
+}
+
 /** Returns the settings of a broker in controller mode whose `listenPort` is `port`. */
 export function controlledBrokerConfig(controller: string, port: number): string {
   return `enableControllerMode=true
 controllerAddr=${controller}
 brokerId=-1
 brokerRole=SLAVE
-haListenPort=${port + 1}
+haListenPort=${haPortOf(port)}
 flushDiskType=SYNC_FLUSH
 totalReplicas=${NODES}
 inSyncReplicas=2

@@ -4,7 +4,14 @@ import process from 'node:process'
 import { memoryLimitOf } from '../../test/programs/production/definition.ts'
 import { Floor } from '../clusters/floor.ts'
 import { LedgerMq, POSITIONS, type Variant } from '../clusters/ledgermq.ts'
-import { LOADS, type Load, type Options, type PeerName, type RowName } from '../harness/options.ts'
+import {
+  LOADS,
+  type Load,
+  type Options,
+  type PeerName,
+  type RowName,
+  type Space
+} from '../harness/options.ts'
 import { alternate } from '../harness/rounds.ts'
 import {
   measurePairs,
@@ -39,6 +46,7 @@ import { ledgerMqSide, measureKinds, printKinds, rocketMqSide } from './kinds.ts
 import { openLoop } from './openLoop.ts'
 import { measureServices } from './services.ts'
 import { STARTS_HEAD, startLine, startTimes } from './start.ts'
+import { measureThreads, slowdownLines } from './threads.ts'
 
 /** RocketMQ rejects sends that have waited 200 ms, and its benchmark producer then sleeps for 3 s. */
 export const NO_FAST_FAILURE = [
@@ -46,27 +54,27 @@ export const NO_FAST_FAILURE = [
   'osPageCacheBusyTimeOutMills=10000'
 ]
 
+const CONTROLLER = { version: '5.5.1', mode: 'controller', more: NO_FAST_FAILURE } as const
+
 const PEERS: Readonly<Record<PeerName, (options: Options) => System[]>> = {
   nats: () => [new Nats('always'), new Nats('default')],
-  rocketmq: ({ rows }) => [
-    new RocketMq({ more: NO_FAST_FAILURE }),
+  rocketmq: ({ rows, zones }) => [
+    new RocketMq({ more: NO_FAST_FAILURE, zones }),
     ...(rows.includes('secured')
-      ? [new RocketMq({ more: NO_FAST_FAILURE, security: 'accounts' })]
+      ? [new RocketMq({ more: NO_FAST_FAILURE, security: 'accounts', zones })]
       : [])
   ],
-  rocketmq5: () => [new RocketMq({ version: '5.5.1', mode: 'controller', more: NO_FAST_FAILURE })],
-  'rocketmq5-async': () => [
-    new RocketMq({ version: '5.5.1', mode: 'controller', more: [...NO_FAST_FAILURE, NO_FSYNC] })
+  rocketmq5: ({ zones }) => [new RocketMq({ ...CONTROLLER, zones })],
+  'rocketmq5-async': ({ zones }) => [
+    new RocketMq({ ...CONTROLLER, more: [...NO_FAST_FAILURE, NO_FSYNC], zones })
   ],
-  'rocketmq5-tls': () => [
-    new RocketMq({ version: '5.5.1', mode: 'controller', more: NO_FAST_FAILURE, security: 'tls' })
-  ],
+  'rocketmq5-tls': ({ zones }) => [new RocketMq({ ...CONTROLLER, security: 'tls', zones })],
   kafka: kafkaSystems
 }
 
 /** Rows that have clusters of their own. */
 const FLAT_ROWS = ['queues', 'clients', 'backlog'] as const
-const OWN_ROWS: readonly RowName[] = ['services', ...FLAT_ROWS, 'start', 'kinds']
+const OWN_ROWS: readonly RowName[] = ['services', 'threads', ...FLAT_ROWS, 'start', 'kinds']
 
 export function machine(): string {
   const cpus = os.cpus()
@@ -98,10 +106,18 @@ export async function table(options: Options): Promise<void> {
   const times = options.pairs > 0 ? `${options.pairs} pairs` : `${options.rounds} rounds`
   console.log(`${machine()}; load on the same machine; medians of ${times} of ${options.seconds} s`)
   console.log('Disk: "warm" writes to blocks that were written before, all others into new files')
+  if (options.zones !== null) {
+    const { roundTripMs, fsyncMs } = options.zones
+    console.log(
+      `Zones: ${roundTripMs} ms more for a round trip between members, ${fsyncMs} ms for an fsync`
+    )
+  }
   console.log(`Load average of the machine before the start: ${loadAverage.toFixed(2)}\n`)
   if (options.rows.includes('services')) await manyServices(options, result)
-  if (options.pairs > 0) await inPairs(options, result)
-  else if (options.rows.some(row => !OWN_ROWS.includes(row))) await besidePeers(options, result)
+  if (options.rows.includes('threads')) await waitingThreads(options, result)
+  // `secured` and `tls` only add systems to other rows.
+  const shared = options.rows.filter(row => ![...OWN_ROWS, 'secured', 'tls'].includes(row))
+  if (shared.length > 0) await (options.pairs > 0 ? inPairs : besidePeers)(options, result)
   if (FLAT_ROWS.some(row => options.rows.includes(row))) await flatness(options, result)
   if (options.rows.includes('start')) await starting(options, result)
   if (options.rows.includes('kinds')) await everyKind(options, result)
@@ -114,10 +130,7 @@ export async function table(options: Options): Promise<void> {
 /** Measures in fresh space if both are asked for, because that is a broker's default. */
 async function manyServices(options: Options, result: Result): Promise<void> {
   const open: Options = { ...options, rows: ['services'], spaces: options.spaces.slice(-1) }
-  const ours = [
-    ...open.spaces.map(space => new LedgerMq(space, space, open.settings)),
-    ...variantsOf(open)
-  ]
+  const ours = [...open.spaces.map(space => ledgerMq(open, space, space)), ...variantsOf(open)]
   for (const system of ours) await start(system)
   const peers = open.peers.flatMap(peer => PEERS[peer](open))
   const systems = [...ours, ...(await startPeers(peers.filter(peer => peer.target !== undefined)))]
@@ -131,14 +144,27 @@ async function manyServices(options: Options, result: Result): Promise<void> {
   console.log([`Services: ${shapeName(open.shape)}`, '', ...SERVICES_HEAD, ...lines, ''].join('\n'))
 }
 
+/** Measures in fresh space if both are asked for, like `manyServices`. */
+async function waitingThreads(options: Options, result: Result): Promise<void> {
+  const own: Options = { ...options, spaces: options.spaces.slice(-1) }
+  const create = (): System[] =>
+    [...oursOf(own), ...variantsOf(own), ...own.peers.flatMap(peer => PEERS[peer](own))].filter(
+      (system: System) => system.target !== undefined
+    )
+  for await (const rows of measureThreads(create, own)) {
+    result.rows = rows
+    await save(result)
+  }
+  for (const line of TABLE_HEAD) console.log(line)
+  for (const row of result.rows) printRow(row)
+  console.log(['', ...slowdownLines(result.rows), ''].join('\n'))
+}
+
 /** Rows that compare all systems, and rows that need the same LedgerMQ cluster. */
 async function besidePeers(options: Options, result: Result): Promise<void> {
   const asked = (row: RowName): boolean => options.rows.includes(row)
-  const variant: Variant = options.peers.includes('rocketmq5-tls')
-    ? { security: 'tls', memoryMib: memoryLimitOf('brokers') / 2 ** 20 }
-    : {}
-  const ours = options.spaces.map(space => new LedgerMq(space, space, options.settings, variant))
-  const floors = options.floor ? options.spaces.map(space => new Floor(space)) : []
+  const ours = oursOf(options)
+  const floors = options.floor ? options.spaces.map(space => new Floor(space, options.zones)) : []
   const variants = variantsOf(options)
   for (const system of [...ours, ...variants, ...floors]) await start(system)
   const peers = await startPeers(options.peers.flatMap(peer => PEERS[peer](options)))
@@ -190,9 +216,9 @@ async function besidePeers(options: Options, result: Result): Promise<void> {
 /** Measures each load with clusters that start anew for each pair. */
 async function inPairs(options: Options, result: Result): Promise<void> {
   const create = (): System[] => [
-    ...options.spaces.map(space => new LedgerMq(space, space, options.settings)),
+    ...options.spaces.map(space => ledgerMq(options, space, space)),
     ...variantsOf(options),
-    ...(options.floor ? options.spaces.map(space => new Floor(space)) : [])
+    ...(options.floor ? options.spaces.map(space => new Floor(space, options.zones)) : [])
   ]
   for (const line of TABLE_HEAD) console.log(line)
   for (const load of LOADS.filter(({ row }) => options.rows.includes(row))) {
@@ -203,15 +229,35 @@ async function inPairs(options: Options, result: Result): Promise<void> {
   }
 }
 
+/** Returns one of our clusters, with the settings and the zones of the options. */
+function ledgerMq(
+  { settings, zones }: Options,
+  space: Space,
+  position: keyof typeof POSITIONS | number,
+  variant: Variant = {}
+): LedgerMq {
+  return new LedgerMq(space, position, settings, { ...variant, zones })
+}
+
+/** Returns our cluster in each space. */
+function oursOf(options: Options): LedgerMq[] {
+  const variant: Variant = options.peers.includes('rocketmq5-tls')
+    ? { security: 'tls', memoryMib: memoryLimitOf('brokers') / 2 ** 20 }
+    : {}
+  return options.spaces.map(space => ledgerMq(options, space, space, variant))
+}
+
 /** Returns the clusters that differ from ours in the first space by access control or by their build. */
-function variantsOf({ rows, spaces: [space], settings, against }: Options): LedgerMq[] {
+function variantsOf(options: Options): LedgerMq[] {
+  const { rows, against } = options
+  const [space] = options.spaces
   if (space === undefined) return []
   const variants: LedgerMq[] = []
   if (rows.includes('secured'))
-    variants.push(new LedgerMq(space, 'accounts', settings, { security: 'accounts' }))
-  if (rows.includes('tls')) variants.push(new LedgerMq(space, 'tls', settings, { security: 'tls' }))
+    variants.push(ledgerMq(options, space, 'accounts', { security: 'accounts' }))
+  if (rows.includes('tls')) variants.push(ledgerMq(options, space, 'tls', { security: 'tls' }))
   for (const [i, checkout] of against.entries())
-    variants.push(new LedgerMq(space, POSITIONS.others + i, settings, { checkout }))
+    variants.push(ledgerMq(options, space, POSITIONS.others + i, { checkout }))
   return variants
 }
 
@@ -230,15 +276,15 @@ async function javaRow(systems: readonly System[], options: Options): Promise<Ro
     reportSkipped('the Java producer', producer.reason)
     return null
   }
-  const load: Load = { ...LOADS[0]!, row: 'java', name: '1 KiB, Java producer, 64 threads' }
+  const name = `1 KiB, Java producer, ${options.javaThreads} threads`
+  const load: Load = { ...LOADS[0]!, row: 'java', name, inflight: options.javaThreads }
   const able = systems.filter(system => system.target !== undefined)
   const measures = able.map(
     system => async () =>
       measureProducer(
         producer.text,
         await system.target!(),
-        load.topic,
-        load.sizeBytes,
+        load,
         options.seconds * options.rounds,
         system.security
       )
@@ -252,13 +298,13 @@ async function javaRow(systems: readonly System[], options: Options): Promise<Ro
 /** Each row has a full cluster of its own beside the same empty one. */
 async function flatness(options: Options, result: Result): Promise<void> {
   const [space = 'fresh'] = options.spaces
-  const empty = new LedgerMq(space, 'empty', options.settings)
+  const empty = ledgerMq(options, space, 'empty')
   await start(empty)
   await warmUp([empty])
   const besideFull =
     (measure: typeof manyQueues): (() => Promise<Case[]>) =>
     async () => {
-      const full = new LedgerMq(space, 'full', options.settings)
+      const full = ledgerMq(options, space, 'full')
       await start(full)
       await warmUp([full])
       const cases = await measure(empty, full, options)
@@ -278,7 +324,7 @@ async function flatness(options: Options, result: Result): Promise<void> {
 }
 
 async function starting(options: Options, result: Result): Promise<void> {
-  const ours = new LedgerMq('fresh', 'start', options.settings)
+  const ours = ledgerMq(options, 'fresh', 'start')
   await start(ours)
   result.starts = await startTimes(ours, options)
   await stop([ours])
@@ -289,11 +335,11 @@ async function starting(options: Options, result: Result): Promise<void> {
 }
 
 async function everyKind(options: Options, result: Result): Promise<void> {
-  const { spaces, settings, against, peers, sizes, rounds } = options
+  const { spaces, against, peers, sizes, rounds } = options
   const [space = 'fresh'] = spaces
-  const sides = [await ledgerMqSide(new LedgerMq(space, space, settings))]
+  const sides = [await ledgerMqSide(ledgerMq(options, space, space))]
   for (const [i, checkout] of against.entries()) {
-    const other = new LedgerMq(space, POSITIONS.others + i, settings, { checkout })
+    const other = ledgerMq(options, space, POSITIONS.others + i, { checkout })
     sides.push(await ledgerMqSide(other, checkout))
   }
   for (const { system } of sides) await start(system)

@@ -18,6 +18,8 @@ t.test('without a word: ours and the floor in both spaces, no peer', async t => 
     against: [],
     pairs: 0,
     settings: [],
+    zones: null,
+    javaThreads: 64,
     rates: [200, 500, 1_000, 2_000, 4_000],
     shape: { topics: 100, groupsPerTopic: 3, tags: 0 },
     jsonFile: null
@@ -40,6 +42,23 @@ t.test('peers and spaces are sorted and deduplicated', async t => {
 t.test('the option for broker settings may be repeated', async t => {
   const settings = ['a=1', 'b=']
   t.same(parseOptions(settings.flatMap(text => ['--set', text])).settings, settings)
+})
+
+t.test('zones have 1 ms for link and disk, unless the option has a value', async t => {
+  const usual = { roundTripMs: 1, fsyncMs: 1 }
+  t.same(parseOptions(['--zones']).zones, usual)
+  t.has(parseOptions(['--zones', '--rows', 'threads']), { zones: usual, rows: ['threads'] })
+  t.same(parseOptions(['--zones', '0.3,0']).zones, { roundTripMs: 0.3, fsyncMs: 0 })
+  for (const bad of ['1', '1,', '1,1,1', '-1,1', '1.2.3,1', '1,101'])
+    t.throws(() => parseOptions([`--zones=${bad}`]), /give the round trip and the fsync in ms/)
+  t.throws(() => parseOptions(['--zones', '--peers', 'rocketmq,nats']), /cannot delay nats/)
+  t.throws(() => parseOptions(['--zones', '--guard']), /leave --zones out/)
+})
+
+t.test('pairs include peers only in the row threads', async t => {
+  const pairs = ['--pairs', '5', '--peers', 'rocketmq5', '--rows']
+  t.has(parseOptions([...pairs, 'threads,tls']), { pairs: 5, rows: ['threads', 'tls'] })
+  t.throws(() => parseOptions([...pairs, 'threads,1k']), /only in the row threads/)
 })
 
 t.test('the guard measures in warm space alone', async t => {

@@ -1,5 +1,5 @@
 /** Generates the figures of the benchmarks and the test results, in all pages, from their raw data. */
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import type { Report } from '../../bench/loads/window.ts'
 import { median, medianOf, ratio } from '../../bench/report/figures.ts'
 import { kindMedian } from '../../bench/report/kindFigures.ts'
@@ -109,6 +109,32 @@ function latencyTable(file: string): string {
   })
   const columns = ['p50, ms', 'RocketMQ', 'p99, ms', 'RocketMQ', 'failed sends: LedgerMQ, RocketMQ']
   return table(['messages/s', ...columns], rows)
+}
+
+function zonesTable(file: string): string {
+  if (!existsSync(`bench/results/${file}.json`))
+    return `Not recorded for this version: ${code(`bench/measure.sh ${file}`)} measures it.`
+  const { rows, options } = run(file)
+  const lines = rows.map(({ load, systems }) => {
+    const [ours, peer] = [systems[0]!.reports, systems.at(-1)!.reports]
+    const times = ratio(ours, peer)
+    const [own, other] = [ours, peer].map(reports => medianOf(reports, report => report.p50Ms)) as [
+      number,
+      number
+    ]
+    return [
+      load.name,
+      whole(rateOf(ours)),
+      whole(rateOf(peer)),
+      lost(rounded(times), times < 1),
+      rounded(own),
+      lost(rounded(other), other < own)
+    ]
+  })
+  const columns = ['senders', 'messages/s', 'RocketMQ', 'ratio', 'p50, ms', 'RocketMQ']
+  const rounds = `${options.pairs || options.rounds} alternating rounds of ${options.seconds} s`
+  const source = `Medians of ${rounds}, on commit ${commitOf(file)} with Node.js ${nodeOf(file)}.`
+  return `${table(columns, lines)}\n\n${source}`
 }
 
 function throughputTable(): string {
@@ -258,6 +284,8 @@ function searchTable(): string {
 }
 
 const TABLES: Readonly<Record<string, () => string>> = {
+  zones: () => zonesTable('zones'),
+  'zones-async': () => zonesTable('zones-async'),
   fsync: () => latencyTable('rocketmq5'),
   async: () => latencyTable('rocketmq5-async'),
   throughput: throughputTable,
