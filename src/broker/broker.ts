@@ -8,6 +8,7 @@ import { AccountChanges, AuthService, brokerGate } from './features/accounts/aut
 import { ClusterMetadata } from './features/clusterMetadata/index.ts'
 import { OtherGroups } from './features/forwarding/otherGroups.ts'
 import { SendPauses } from './features/forwarding/sendPauses.ts'
+import { ListedMembers } from './features/listedMembers/index.ts'
 import { Migrating } from './features/migration/migrating.ts'
 import type { Migration, OpenMigration } from './features/migration/migration.ts'
 import { Quotas } from './features/quotas/index.ts'
@@ -43,6 +44,8 @@ export class Broker extends CoreBroker implements AdminContext {
   readonly migrating: Migrating
   readonly audit: BrokerAudit
   readonly accountChanges: AccountChanges
+  readonly listedMembers: ListedMembers = new ListedMembers(this)
+  readonly knownHostAddresses = new Set(this.platform.network.hostAddresses())
   readonly startedMs: number
   readonly #features: Features
 

@@ -175,6 +175,7 @@ export function createFeatures(broker: Whole, fail: (reason: string) => void): F
     new RelocationService(broker, () => all.flatMap(({ pinned }) => pinned ?? [])),
     addedTopics(broker),
     ...drain(broker, timers, completions),
+    broker.listedMembers,
     new ConditionLog(broker),
     brokerMetrics(broker),
     new OverviewService(broker)

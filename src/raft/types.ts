@@ -403,7 +403,8 @@ export class NotLeaderError extends Error {
   }
 }
 
-type RaftStartReason = 'options' | 'appliedBeyondLog' | 'stateBehindLog' | 'otherNode' | 'ofSlave'
+type RaftStartReason =
+  'options' | 'appliedBeyondLog' | 'stateBehindLog' | 'otherNode' | 'ofSlave' | 'ofSingle'
 
 /**
  * The node does not start. The message says what to do.
@@ -414,6 +415,7 @@ type RaftStartReason = 'options' | 'appliedBeyondLog' | 'stateBehindLog' | 'othe
  * - otherNode: the directory belongs to another member.
  * - ofSlave: the directory is a slave's, and this node is a master. `makeNewGroup` gives it to
  *   the master.
+ * - ofSingle: the directory is that of a single broker with another id. `makeNewGroup` renames it.
  */
 export class RaftStartError extends Error {
   override readonly name = 'RaftStartError'

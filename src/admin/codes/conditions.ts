@@ -366,6 +366,25 @@ export const conditionsCodes: LogCodes = {
     remedy:
       'Any member may become leader, so give all the same value, and restart one at a time. It is expected until a rolling change has reached the last member.'
   },
+  LMQ4102: {
+    level: 'warn',
+    summary: 'The group has fewer members than dLegerPeers lists (`membersMissing`).',
+    remedy:
+      'Start each member in the details with an empty store, and run `mqadmin raftAddMember`. If one is not meant to join, run `mqadmin raftRemoveMember`, or delete it from `dLegerPeers`.'
+  },
+  LMQ4103: {
+    level: 'error',
+    summary:
+      'Sends are rejected, because this broker ran alone and no other member in dLegerPeers has joined (`membersAwaited`).',
+    remedy:
+      'Start the others with empty stores, and they join by themselves. To go on with one copy, run `mqadmin raftRemoveMember` for each.'
+  },
+  LMQ4104: {
+    level: 'warn',
+    summary: 'An address of this broker is shared or lost (`addressUnusable`).',
+    remedy:
+      'Set `brokerIP1` to an address that leads clients to this broker alone. If the lost address is the one in `dLegerPeers`, restore it, or move the member.'
+  },
   LMQ4090: {
     level: 'warn',
     summary:

@@ -271,7 +271,7 @@ export const raftCodes: LogCodes = {
   LMQ1049: {
     level: 'warn',
     summary: "`dLegerPeers` differs from the group's membership, which takes precedence.",
-    remedy: 'Update the configuration file; it only matters at the first start.'
+    remedy: 'If members are missing, see `mqadmin check`. Otherwise update the configuration file.'
   },
   LMQ1050: {
     level: 'warn',

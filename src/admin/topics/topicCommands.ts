@@ -204,7 +204,8 @@ export const updateTopicPerm = command({
       const { readQueueNums, writeQueueNums, topicSysFlag, perm: oldPerm } = before
       const settings = { topicName, readQueueNums, writeQueueNums, topicSysFlag, perm }
       const isSkipped = only !== null && oldPerm === perm
-      const config = isSkipped ? null : await context.admin.topics.put(brokerAddr, settings)
+      const config = isSkipped ? null : TopicConfig.of(settings)
+      if (config !== null) await context.admin.topics.put(brokerAddr, config)
       yield { brokerAddr, oldPerm, perm, config }
     })
     if (isFound) return

@@ -1,12 +1,16 @@
 import type { LargeResponses } from '../core/largeResponses.ts'
 import type { ExchangeContext } from '../features/clusterMetadata/context.ts'
 import type { DeliveryContext } from '../features/delivery/context.ts'
+import type { ListedMembers } from '../features/listedMembers/index.ts'
 import type { CopiedMaster } from '../features/migration/copiedMaster.ts'
 
 /** A member as operators see it: with its accounts, site, slaves and migration. */
 export interface MemberContext extends ExchangeContext {
   /** The RocketMQ master that the group copies; null if there is none. */
   readonly migration: CopiedMaster | null
+  readonly listedMembers: ListedMembers
+  /** The addresses that this machine has had since the start. */
+  readonly knownHostAddresses: Set<string>
   /** Returns whether this is a SYNC_MASTER without a slave. */
   lacksSlave(): boolean
 }

@@ -20,6 +20,7 @@ import { decodeConfiguration, encodeConfiguration } from '../wire/index.ts'
 import { Writes } from './writes.ts'
 
 const ID_BYTES = 16
+const ORIGIN_CHARS = 16
 /**
  * Number of terms skipped. Name servers trust the higher term, and members of the old group that
  * come back may elect their own leaders.
@@ -45,6 +46,8 @@ export interface NewGroupOptions {
   appliedIndex?(): Promise<number>
   /** Whether the log has every acknowledged entry. Default: false, so it forks (R-F1). */
   readonly isComplete?: boolean
+  /** Whether the only member of a group just gets another id. See `isSameOrigin`. */
+  readonly renames?: boolean
 }
 
 export interface NewGroup {
@@ -53,6 +56,14 @@ export interface NewGroup {
   /** Index of the configuration entry, which is the last one. */
   readonly lastIndex: number
   readonly term: number
+}
+
+/**
+ * Returns whether two cluster ids are equal, except for a renaming. That keeps the first half only,
+ * because members of one id connect, and the store may be one of several copies of a machine.
+ */
+export function isSameOrigin(first: string, second: string): boolean {
+  return first.slice(0, ORIGIN_CHARS) === second.slice(0, ORIGIN_CHARS)
 }
 
 /**
@@ -74,7 +85,8 @@ export async function makeNewGroup(options: NewGroupOptions): Promise<NewGroup> 
   }
   await before.close()
   const uid = random.bytes(ID_BYTES).toString('hex')
-  const clusterId = random.bytes(ID_BYTES).toString('hex')
+  const origin = options.renames === true ? state.clusterId.slice(0, ORIGIN_CHARS) : ''
+  const clusterId = origin + random.bytes(ID_BYTES).toString('hex').slice(origin.length)
   const log = await openLog({
     disk,
     clock,
@@ -99,7 +111,7 @@ export async function makeNewGroup(options: NewGroupOptions): Promise<NewGroup> 
         `entry ${log.faults.firstBlocking.index} of the log is damaged: discard it and all later entries`
       )
     }
-    const term = Math.max(log.hardState.term, log.lastTerm) + TERMS_AHEAD
+    const term = Math.max(log.hardState.term, log.lastTerm) + (options.renames ? 1 : TERMS_AHEAD)
     created = await writeConfiguration(log, writes, {
       ...options,
       uid,
@@ -157,7 +169,7 @@ async function writeConfiguration(
     term,
     position: positionAfter(log.endPosition, bytes.length, segmentBytes),
     kind: EntryKind.configuration,
-    flags: group.isComplete === true ? 0 : FLAG_FORK,
+    flags: group.isComplete || group.renames ? 0 : FLAG_FORK,
     count: 0,
     timeMs: log.lastTimeMs,
     prevCrc: log.lastHeaderCrc

@@ -212,6 +212,8 @@ function checkOwner({ selfId, directory, peers, part }: RaftOptions, core: Raft)
   const owners = members.filter(({ uid }) => uid === nodeUid)
   const [owner] = owners
   if (owner === undefined || owners.some(({ id }) => id === selfId)) return
+  if (part === undefined && peers.length > 1 && members.length === 1 && !core.recovering)
+    throw new RaftStartError('ofSingle', `${directory} is that of the single broker ${owner.id}`)
   if (part === 'master' && owner.role === 'learner')
     throw new RaftStartError('ofSlave', `${directory} is the directory of the slave ${owner.id}`)
   throw new RaftStartError(

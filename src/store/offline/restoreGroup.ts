@@ -33,6 +33,8 @@ interface BootstrapMember
   extends Pick<RestoreOptions, 'platform' | 'logger' | 'directory' | 'selfId' | 'raftAddress'> {
   /** Address for clients, if it is known. */
   readonly brokerAddress?: string
+  /** See `makeNewGroup`. */
+  readonly renames?: boolean
 }
 
 export interface RestorePlan {
@@ -107,8 +109,9 @@ function assertHasState({ report, firstIndex, cutFrom }: RestorePlan): void {
 }
 
 /**
- * Promotes a slave's store to that of a master: everything in its log counts as committed. Rejects
- * with UnusableLogError if the log is damaged; `restoreGroup` discards the damaged part.
+ * Makes `selfId` the only member in the store of a slave or single broker: everything in its log
+ * counts as committed. Rejects with UnusableLogError if the log is damaged; `restoreGroup` discards
+ * the damaged part.
  */
 export async function promoteSlave(
   options: BootstrapMember & Pick<StoreOptions, 'openState'>
@@ -151,7 +154,8 @@ async function newGroupOf(options: BootstrapMember, cutFrom: number | null): Pro
     raftAddress,
     brokerAddress,
     appliedIndex: () => appliedIndexOf(options),
-    cutFrom
+    cutFrom,
+    renames: options.renames === true
   })
 }
 

@@ -8,7 +8,7 @@ import { keyWarnings, LiveConfig, settingDifferences } from '../../../src/broker
 import { type Broker, openBroker } from '../../../src/broker/index.ts'
 import { openBrokerConfig } from '../../../src/launch/startup/brokerConfig.ts'
 import { readEnvironment } from '../../../src/launch/startup/environment.ts'
-import { silentLogger, TLS_DEFAULTS } from '../../../src/platform/index.ts'
+import { type Network, silentLogger, TLS_DEFAULTS } from '../../../src/platform/index.ts'
 import { startNameServer } from '../../namesrv/helpers.ts'
 import {
   eventually,
@@ -153,4 +153,49 @@ t.test('updateTopic and check name a reserve.time that outlasts the retention', 
   t.equal(await details(broker, 'settingIgnored'), text)
   broker.config.update([['fileReservedTime', '720']])
   t.equal(await details(broker, 'settingIgnored'), undefined)
+})
+
+const real = platform.network
+/** Every host is this one, and each broker has its own ports up to 3, as on its own machine. */
+const network: Network = {
+  hostAddresses: () => real.hostAddresses(),
+  addressOf: () => real.addressOf('127.0.0.1'),
+  connect: options => real.connect({ ...options, host: '127.0.0.1' }),
+  listen: (options, accept) =>
+    real.listen(
+      { ...options, host: '127.0.0.1', port: options.port > 3 ? options.port : 0 },
+      accept
+    )
+}
+
+t.test('two groups that advertise one address are named', async t => {
+  const namesrvAddr = `127.0.0.1:${(await startNameServer(t)).server.port}`
+  const common = { namesrvAddr, listenPort: '3', brokerIP1: '127.0.0.1' }
+  await serving(await startBroker(t, { ...common, brokerName: 'a' }, {}, { ...platform, network }))
+  const broker = await startBroker(t, { ...common, brokerName: 'b' }, {}, { ...platform, network })
+  const text = await eventually(() => details(broker, 'addressUnusable'))
+  t.equal(text, '127.0.0.1:3 is also advertised by a')
+})
+
+t.test('members on several machines must not advertise one loopback address', async t => {
+  const settings = await memberSettings(2, { listenPort: '3', brokerIP1: '127.0.0.1' })
+  const dLegerPeers = settings[0]!['dLegerPeers']!.replace(/(\d)-127.0.0.1/g, '$1-machine$1')
+  const [broker] = await Promise.all(
+    settings.map(each => startBroker(t, { ...each, dLegerPeers }, {}, { ...platform, network }))
+  )
+  await eventually(async () => (await details(broker!, 'addressUnusable'))?.includes('by n1'))
+  t.match(await details(broker!, 'addressUnusable'), /^127.0.0.1:3 is also .*; brokerIP1 = 127/)
+})
+
+t.test('an address that the machine has lost is named, one that it never had is not', async t => {
+  let addresses = ['192.0.2.1', '127.0.0.1']
+  const host = { ...platform, network: { ...platform.network, hostAddresses: () => addresses } }
+  const [own, translated] = await Promise.all(
+    ['192.0.2.1', '192.0.2.9'].map(brokerIP1 => startBroker(t, { brokerIP1 }, {}, host))
+  )
+  addresses = ['192.0.2.2', '127.0.0.1']
+  t.equal(await details(own!, 'addressUnusable'), 'this machine no longer has 192.0.2.1')
+  t.equal(await details(translated!, 'addressUnusable'), undefined)
+  addresses = ['192.0.2.1']
+  t.equal(await details(own!, 'addressUnusable'), undefined)
 })

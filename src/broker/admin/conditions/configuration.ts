@@ -1,6 +1,12 @@
 import { reasonOf } from '../../../platform/index.ts'
-import { DLQ_PREFIX, timeToLiveMs } from '../../../protocol/index.ts'
-import { keyWarnings, type LiveConfig, settingDifferences } from '../../config/index.ts'
+import { DLQ_PREFIX, parseHostText, timeToLiveMs } from '../../../protocol/index.ts'
+import { sharedAddresses } from '../../cluster/registration/clusterGroups.ts'
+import {
+  keyWarnings,
+  type LiveConfig,
+  settingDifferences,
+  UNROUTABLE_HOST
+} from '../../config/index.ts'
 import type { MemberContext } from '../context.ts'
 
 const HOUR_MS = 3_600_000
@@ -38,8 +44,66 @@ export const configurationConditions = [
       const others = peers.filter(({ connected, settings }) => connected && settings !== '')
       return settingDifferences(self, others).join('; ') || null
     }
+  },
+  {
+    code: 'LMQ4102',
+    name: 'membersMissing',
+    severity: 'warning',
+    says: 'The group has fewer members than dLegerPeers lists',
+    ofGroup: true,
+    async find({ listedMembers, term }: MemberContext) {
+      if (!term.isActive || listedMembers.rejectsSends) return null
+      const ids = new Set([...(await listedMembers.missing()), ...listedMembers.awaited()])
+      return [...ids].join(', ') || null
+    }
+  },
+  {
+    code: 'LMQ4103',
+    name: 'membersAwaited',
+    severity: 'critical',
+    says: 'Sends are rejected, because this broker ran alone and no other member in dLegerPeers has joined',
+    ofGroup: true,
+    find({ listedMembers, config, address }: MemberContext) {
+      if (!listedMembers.rejectsSends) return null
+      const { selfId, rootDirectory } = config.settings
+      if (listedMembers.otherGroup !== null)
+        return `${listedMembers.otherGroup} has formed the group with another store. To join it without the messages here, stop ${selfId}, rename ${rootDirectory}, and start it`
+      const others = listedMembers.awaited()
+      const removals = others.map(id => `mqadmin raftRemoveMember -b ${address} -i ${id}`)
+      return `start ${others.join(', ')}. If they ran alone too, only one store can stay: to keep that of ${selfId}, stop them, rename their storePathRootDir, and start them. To go on with one copy: ${removals.join(' && ')}`
+    }
+  },
+  {
+    code: 'LMQ4104',
+    name: 'addressUnusable',
+    severity: 'warning',
+    says: 'An address of this broker is shared or lost',
+    find: (broker: MemberContext) => addressProblems(broker).join('; ') || null
   }
 ] as const
+
+function addressProblems(broker: MemberContext): string[] {
+  const { address, config, store, platform, knownHostAddresses } = broker
+  const { publicHost, peers, selfId } = config.settings
+  const texts = sharedAddresses(broker)
+  const { members } = store.raft.status()
+  for (const { id, connected, brokerAddress } of members)
+    if (id !== selfId && connected && brokerAddress === address)
+      texts.push(`${address} is also advertised by ${id}`)
+  const hosts = members.map(({ raftAddress }) => parseHostText(raftAddress)?.address ?? 'localhost')
+  const machines = new Set(hosts.filter(host => !UNROUTABLE_HOST.test(host)))
+  if (UNROUTABLE_HOST.test(publicHost) && machines.size > 1)
+    texts.push(
+      `brokerIP1 = ${publicHost} does not lead here from the machines of the other members`
+    )
+  // An address that the machine never had may be translated, as for a container.
+  const present = platform.network.hostAddresses()
+  for (const host of present) knownHostAddresses.add(host)
+  for (const host of new Set([publicHost, peers.find(({ id }) => id === selfId)!.host]))
+    if (knownHostAddresses.has(host) && !present.includes(host))
+      texts.push(`this machine no longer has ${host}`)
+  return texts
+}
 
 async function fileProblems(config: LiveConfig): Promise<string[]> {
   try {

@@ -156,7 +156,7 @@ export const raftAdminHandlers: Handlers<MemberContext> = {
       hasAddress && rejectionUnlessSuper(request, caller, broker, 'set the address of a member')
     if (rejection) return rejection
     broker.logger.info('Membership change requested', { ...change, by: caller.address })
-    return raftResponse(await broker.store.raft.changeMembership(change))
+    return raftResponse(await broker.listedMembers.change(broker.term, change))
   },
 
   async RAFT_TRANSFER_LEADER(request, caller, broker) {

@@ -19,6 +19,7 @@ import {
   signed,
   supersedes
 } from '../../../protocol/index.ts'
+import { isSameOrigin } from '../../../raft/index.ts'
 import { CLUSTER } from '../../../store/index.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
@@ -39,6 +40,8 @@ export interface GroupListing {
   readonly records: ReadonlyMap<string, GroupRecord>
   /** The address of each listed group's leader; undefined if it has none. */
   readonly leaders: ReadonlyMap<string, string | undefined>
+  /** Each address that it lists for this group and for another, with that group's name. */
+  readonly sharedAddresses: readonly string[]
   /** Whether it has restarted, and still waits for groups. */
   readonly isPartial: boolean
   /** The first log of each broker name; empty if it was not asked. */
@@ -93,6 +96,11 @@ export function missingGroups({ term }: ClusterContext): string[] {
   return term.find(GroupSync)?.missing() ?? []
 }
 
+/** Describes the addresses that this group shares with another; none on a follower. */
+export function sharedAddresses({ term }: ClusterContext): string[] {
+  return term.find(GroupSync)?.sharedAddresses() ?? []
+}
+
 /** Starts to compare the list of groups with the name servers. */
 export function syncGroups({ term }: ClusterContext): void {
   term.find(GroupSync)?.syncAll()
@@ -137,6 +145,7 @@ interface NameServerState {
   listed: ReadonlySet<string> | null
   /** The last such names that were complete, unlike those just after its restart. */
   lastListed?: ReadonlySet<string>
+  sharedAddresses?: readonly string[]
   isBusy: boolean
   isDue: boolean
   hasFailed: boolean
@@ -162,6 +171,11 @@ class GroupSync {
     const lists = [...this.#nameServers.values()].flatMap(({ listed }) => listed ?? [])
     if (lists.length === 0) return []
     return otherGroups(this.#broker).filter(name => !lists.some(list => list.has(name)))
+  }
+
+  sharedAddresses(): string[] {
+    const responding = [...this.#nameServers.values()].filter(({ listed }) => listed !== null)
+    return [...new Set(responding.flatMap(({ sharedAddresses = [] }) => sharedAddresses))]
   }
 
   /** Returns the other groups, except those that the name server is known to miss. */
@@ -204,7 +218,7 @@ class GroupSync {
     const { logId } = store.raft.status()
     // The other groups restore only the record at a new name server, and not the log id.
     const hasFormerRecord = records.has(brokerName) && !STORED_GROUPS.has(store.tables, brokerName)
-    if (hasFormerRecord || (firstLogIds.get(brokerName) ?? logId) !== logId)
+    if (hasFormerRecord || !isSameOrigin(firstLogIds.get(brokerName) ?? logId, logId))
       await leapOverFormerLog(this.#broker, this.#term)
   }
 
@@ -218,7 +232,8 @@ class GroupSync {
     if (STORED_GROUPS.has(store.tables, config.settings.brokerName)) return result
     const { logId } = store.raft.status()
     for (const [name, record] of records) {
-      const isOwn = firstLogIds.get(name) === logId && STORED_GROUPS.has(store.tables, name)
+      const isOwn =
+        isSameOrigin(firstLogIds.get(name) ?? '', logId) && STORED_GROUPS.has(store.tables, name)
       if (isOwn && (leaders.get(name) ?? address) === address)
         result.set(name, nextGroupRecord(record, 'removed', platform.clock.wallMs()))
     }
@@ -268,6 +283,7 @@ class GroupSync {
       throw error
     })
     const remote = listing.records
+    state.sharedAddresses = listing.sharedAddresses
     state.listed = new Set(listing.leaders.keys())
     if (!listing.isPartial && listing.leaders.get(brokerName)) state.lastListed = state.listed
     // A name server that has restarted may have lost its file too.
@@ -353,7 +369,14 @@ export async function queryGroups(
   const { brokerAddrTable, awaitedGroups } = ClusterInfo.decode(info)
   const groups = [...brokerAddrTable]
   const leaders = new Map(groups.map(([name, { brokerAddrs }]) => [name, brokerAddrs.get(0)]))
-  return { records, leaders, isPartial: Boolean(awaitedGroups), firstLogIds }
+  const { brokerName } = broker.config.settings
+  const own = new Set(brokerAddrTable.get(brokerName)?.brokerAddrs.values())
+  const sharedAddresses = groups.flatMap(([name, { brokerAddrs }]) =>
+    [...brokerAddrs.values()].flatMap(at =>
+      name !== brokerName && own.has(at) ? `${at} is also advertised by ${name}` : []
+    )
+  )
+  return { records, leaders, sharedAddresses, isPartial: Boolean(awaitedGroups), firstLogIds }
 }
 
 /** Resolves to the response's body; null if the namespace does not exist. */

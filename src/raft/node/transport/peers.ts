@@ -83,7 +83,7 @@ export function logPeerMismatches(
   const listed = peers.map(peer => peer.id).sort(byName)
   if (ids.join() !== listed.join()) {
     logger.warn(
-      'LMQ1049: dLegerPeers lists different members than the group has: the members of the group apply, and the file can be updated',
+      'LMQ1049: dLegerPeers lists different members than the group has: the members of the group apply, and mqadmin check reports missing ones',
       { members: ids.join(' '), dLegerPeers: listed.join(' ') }
     )
   }
