@@ -1,7 +1,12 @@
 // tier: fast
 import t from 'tap'
 import { silentLogger } from '../../src/platform/index.ts'
-import { decodeStoredMessages, RequestCode } from '../../src/protocol/index.ts'
+import {
+  decodeStoredMessages,
+  RequestCode,
+  ResponseCode,
+  requestOf
+} from '../../src/protocol/index.ts'
 import { halt, newDirectory, platform, serving, startBroker, TestClient } from './helpers.ts'
 
 t.test('a broker that starts again has everything it had', async t => {
@@ -56,4 +61,13 @@ t.test('message ids have the address that brokerIP1 resolves to', async t => {
   t.equal(lost.storeHost.length, 8, 'one of this host')
   const own = await startBroker(t, { brokerIP1: 'debian' }, silentLogger, host)
   t.strictSame([...own.storeHost.subarray(0, 4)], [10, 7, 0, 9], 'not the loopback')
+})
+
+t.test('a member whose address is a host name sends requests to members', async t => {
+  const broker = await startBroker(t, { brokerIP1: 'localhost' })
+  await serving(broker)
+  const request = requestOf(RequestCode.RAFT_STATUS)
+  t.has(await broker.members.invoke(broker.address, request, 60_000), {
+    code: ResponseCode.SUCCESS
+  })
 })

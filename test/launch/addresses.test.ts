@@ -1,10 +1,10 @@
 // tier: thorough (starts many processes)
 import { execFileSync, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { open } from 'node:fs/promises'
 import { connect, createServer } from 'node:net'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import process from 'node:process'
 import t from 'tap'
 import { Admin, Producer } from '../../src/client/index.ts'
@@ -71,6 +71,15 @@ t.test('the recipe for Testcontainers works', { skip: lacksNamespaces }, async t
   t.match((await send()).offsetMessageId, idStart, 'the published port works after a restart')
 })
 
+t.test('metrics are served although brokerIP1 is not an address of this machine', async t => {
+  const home = t.testdir()
+  const [port, metrics] = [await freePort(), await freePort()]
+  const lines = `listenPort=${port}\nbrokerIP1=${NOWHERE}\nmetricsExporterType=PROM\nmetricsPromExporterPort=${metrics}`
+  writeFileSync(join(home, 'broker.conf'), lines)
+  await new Program(t, bin('mqbroker'), ['-c', join(home, 'broker.conf')]).says(/boot success/)
+  t.ok(await responses(metrics))
+})
+
 t.test('servers and tools do not need the advertised addresses', async t => {
   const group = await BrokerGroup.start(t, [])
   const hidden = (id: string): string => group.address(id).replace('127.0.0.1', NOWHERE)
@@ -117,8 +126,7 @@ t.test('servers and tools do not need the advertised addresses', async t => {
 
   t.test('the supervisor of a broker that is away relays to another member', async t => {
     const id = await follower()
-    const home = dirname(group.store(id))
-    const file = join(home, readdirSync(home).find(name => name.endsWith('.conf'))!)
+    const file = group.path(`${id}.conf`)
     // The next broker waits for its configuration, so only a relay can respond.
     renameSync(file, `${file}.kept`)
     execFileSync('mkfifo', [file])
