@@ -116,7 +116,9 @@ function zonesTable(file: string): string {
     return `Not recorded for this version: ${code(`bench/measure.sh ${file}`)} measures it.`
   const { rows, options } = run(file)
   const lines = rows.map(({ load, systems }) => {
-    const [ours, peer] = [systems[0]!.reports, systems.at(-1)!.reports]
+    const ours = systems[0]!.reports
+    const peer = systems.find(({ system }) => system.startsWith('RocketMQ'))?.reports
+    if (peer === undefined) throw new Error(`bench/results/${file}.json lacks RocketMQ`)
     const times = ratio(ours, peer)
     const [own, other] = [ours, peer].map(reports => medianOf(reports, report => report.p50Ms)) as [
       number,
