@@ -7,7 +7,6 @@ import process from 'node:process'
 import { parse } from 'yaml'
 import type { Layout } from '../../../src/admin/init/layout.ts'
 import { parsePropertiesFile } from '../../../src/protocol/index.ts'
-import { Page } from '../operating/pages.ts'
 
 export const CLUSTER = 'DefaultCluster'
 export const [FIRST_GROUP, SECOND_GROUP, THIRD_GROUP] = ['broker-a', 'broker-b', 'broker-c']
@@ -63,59 +62,4 @@ export function memoryLimitOf(role: Role): number {
   const values = parse(readFileSync('deploy/kubernetes/ledgermq/values.yaml', 'utf8'))
   const [, count, unit] = /^(\d+)([MG])i$/.exec(values[role].resources.limits.memory)!
   return Number(count) * 2 ** (unit === 'G' ? 30 : 20)
-}
-
-const PASSWORDS = { '<a long password>': OPERATOR.secretKey, '<another one>': INNER.secretKey }
-
-export const productionPage = new Page('production')
-
-/** Returns a file of /etc/ledgermq as the install script writes it. */
-export function installedFile(name: string): string {
-  const script = readFileSync('scripts/install.sh', 'utf8')
-  return new RegExp(`keep ${name} <<'END'\\n([^]*?)END`).exec(script)![1]!
-}
-
-/** Returns the commands that create ~/mq-certificates for these members and server addresses. */
-export function certificateCommands(ids: readonly string[], addresses: readonly string[]): string {
-  const commands = productionPage.block('raftCertificates', {
-    'n0,n1,n2': ids.join(),
-    'IP:10.0.0.11,IP:10.0.0.12,IP:10.0.0.13': addresses.map(address => `IP:${address}`).join()
-  })
-  return commands.slice(0, commands.indexOf('tar -c'))
-}
-
-/** Returns a member's broker.conf. */
-export function brokerFile(id: string): string {
-  const group = installedFile('broker.conf')
-    .replace(/^#(?=\w+=)/gm, '')
-    .replace('dLegerSelfId=n0', `dLegerSelfId=${id}`)
-  return group + productionPage.block('raftTlsKeyPath', { ...PASSWORDS, n0: id })
-}
-
-/** Returns the lines of a member's broker.conf that match a pattern. */
-export function brokerLines(pattern: RegExp, id = 'n0'): string[] {
-  return brokerFile(id)
-    .split('\n')
-    .filter(line => pattern.test(line))
-}
-
-/** Returns namesrv.conf. */
-export function nameServerFile(): string {
-  return `${installedFile('namesrv.conf')}${brokerLines(/password-of/).join('\n')}\n`
-}
-
-/** Returns tls.properties. */
-export function tlsFile(): string {
-  return productionPage.block('tls.server.keyPath')
-}
-
-/** Returns the line of the servers' environment that enforces TLS. */
-export function tlsVariable(): string {
-  return productionPage.block('-Dtls.server.mode=enforcing')
-}
-
-/** Returns the shell lines with which an operator's `mqadmin` verifies the servers. */
-export function operatorProfile(): string {
-  const steps = productionPage.block('mqadmin context prod')
-  return steps.slice(0, steps.indexOf('\nmqadmin'))
 }
