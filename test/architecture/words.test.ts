@@ -16,7 +16,7 @@ const KEPT = {
   "the console's API and the metrics": 'answerMs places says',
   "RocketMQ's machine rooms":
     'byRoom clientsByRoom machineRoom machineRoomAllocation MachineRooms queuesByRoom roomOf rooms',
-  'the idiom "in place"': 'repairInPlace'
+  'the idiom "in place"': 'inPlace repairInPlace'
 }
 
 /** Names of other software that comments cite without their class. */

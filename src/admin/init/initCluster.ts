@@ -1,4 +1,4 @@
-/** Writes the directory of a cluster: a folder for each machine, and what only the operator keeps. */
+/** Writes the directory of a cluster: a folder for each machine, and the operator's own files. */
 import { dirname, join, resolve } from 'node:path'
 import {
   checkCertificate,
@@ -306,7 +306,7 @@ class Draft {
     await this.put(name, text)
   }
 
-  /** Reserves a folder for a new machine. It takes over the folder of the machine that it replaces. */
+  /** Reserves a folder for a new machine. It takes over that of the machine that it replaces. */
   async claim(folder: string, replaced: string | undefined): Promise<void> {
     // An interrupted run has renamed it.
     if (replaced !== undefined && !(await this.disk.exists(this.path(replaced)))) return

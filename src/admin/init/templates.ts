@@ -56,6 +56,8 @@ tls.client.trustCertPath=${conf}/clients-ca.pem`,
 ${clusterName === DEFAULT_CLUSTER ? '#' : ''}brokerClusterName=${clusterName}
 brokerName=${machine.group}
 ${port('broker', 'listenPort')}
+# Tools that read this file, such as mqadmin restore, may have another home directory.
+storePathRootDir=${inPlace ? folder : '/var/lib/ledgermq'}/store
 
 # The Raft group. Clients connect to the same hosts, unless you set brokerIP1.
 enableDLegerCommitLog=true

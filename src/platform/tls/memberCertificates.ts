@@ -51,8 +51,8 @@ export async function issueCertificate(
 }
 
 /**
- * Returns those of `hosts` that a server's certificate does not name. Throws unless it is valid now,
- * matches its key, and leads to a root among the authorities of the PEM text `trusted`.
+ * Returns those of `hosts` that a server's certificate does not name. Throws unless it is valid
+ * now, matches its key, and leads to a root among the authorities of the PEM text `trusted`.
  */
 export function checkCertificate(
   { key, cert }: KeyAndCertificate,

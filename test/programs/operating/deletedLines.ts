@@ -33,6 +33,7 @@ const READERS: Readonly<Record<string, string>> = {
 /** Lines that restate a default, with a command whose output shows their effect. */
 const WITHOUT_EFFECT: Readonly<Record<string, string>> = {
   brokerName: 'mqadmin getBrokerConfig -b 10.0.0.11:10911 | grep -w brokerName',
+  storePathRootDir: 'mqadmin getBrokerConfig -b 10.0.0.11:10911 | grep -w storePathRootDir',
   grpcServerPort: "ss -Hltn 'sport = 8081' | wc -l",
   remotingListenPort: "ss -Hltn 'sport = 8080' | wc -l"
 }

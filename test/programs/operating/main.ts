@@ -77,6 +77,19 @@ function javaProgram(lines: string): string {
     }`
 }
 
+t.test('a tried single broker becomes the first of three, with its messages', RECIPE, async t => {
+  await run(`cp ledgermq-*.tar.gz ${m0.root}/home`)
+  await m0.run(production.block('systemctl enable --now').replace(/^journalctl.*/m, ''))
+  const send = `export NAMESRV_ADDR=localhost:9876; mqadmin updateTopic -c DefaultCluster -t Orders
+    mqadmin sendMessage -t Orders -p '"tried"'`
+  await until('a send', () => m0.run(send))
+  await cluster.setUp()
+  await cluster.reports(/^OK.* 3 of 3 members/)
+  t.strictSame(await cluster.bodies(), ['tried'])
+  for (const machine of members) await cluster.discard(machine)
+  await run('rm -r prod; mqadmin context prod -d')
+})
+
 t.test('three machines: one init, a copy and an install for each, and a check', RECIPE, async t => {
   const printed = await cluster.setUp()
   t.match(await run('mqadmin check'), /^OK: broker-a is led by n., 3 of 3 members are up\n$/)
