@@ -9,7 +9,9 @@ exports.use = async (client, startCluster) => {
     for (const name of Object.keys(required)) assert.equal(imported[name], required[name], name)
     assert.deepEqual(Object.keys(require(`ledgermq${subpath}`)), Object.keys(required))
   }
+  const { Admin } = require('ledgermq-client/admin')
   const { Producer } = require('ledgermq-client/rocketmq')
+  assert.deepEqual([client.Admin, client.Producer], [Admin, Producer], 'as 0.5.0 exports them')
   assert.throws(() => new Producer({}), client.ClientError)
   const cluster = await startCluster()
   const mq = await client.connect(cluster.address)
