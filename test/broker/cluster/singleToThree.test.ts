@@ -15,7 +15,8 @@ import {
   type Settings,
   serving,
   startBroker,
-  TestClient
+  TestClient,
+  until
 } from '../helpers.ts'
 
 const ALL_UP = /^OK: b is led by n\d, 3 of 3 members are up/
@@ -166,4 +167,20 @@ t.test('removed members are not missed, and those of a restored store are', asyn
   await start(0)
   await shows('check', /^WARNING: .*LMQ4102: [^;]*: n1, n2;/)
   t.match(await mqadmin('sendMessage -t Orders -p x'), 'SEND_OK')
+})
+
+t.test('an open single broker becomes the first of three with accounts', async t => {
+  const { runAlone, start, shows } = await machines(t)
+  await runAlone(1)
+  const accounts = {
+    authenticationEnabled: 'true',
+    authorizationEnabled: 'true',
+    raftSecret: 'secret-of-the-members',
+    initAuthenticationUser: '{"username":"admin","password":"password-of-admin"}',
+    innerClientAuthenticationCredentials: '{"accessKey":"inner","secretKey":"password-of-inner"}'
+  }
+  const brokers = await Promise.all([0, 1, 2].map(at => start(at, accounts)))
+  await until(() => brokers.every(({ store }) => store.raft.status().membership === 'voter'))
+  await until(() => brokers.every(({ gate }) => gate.account('admin')?.isSuper === true))
+  await shows('topicList', /Orders/)
 })
