@@ -6,7 +6,7 @@ import type { ClusterContext } from './cluster/context.ts'
 import { initialState } from './cluster/initialState.ts'
 import { type FastPaths, Member } from './cluster/member.ts'
 import { clusterGroups, type OnListed } from './cluster/registration/clusterGroups.ts'
-import { Registration } from './cluster/registration/index.ts'
+import { type Identity, Registration } from './cluster/registration/index.ts'
 import { routeUpdates } from './cluster/registration/routeUpdates.ts'
 import { stateComparison } from './cluster/stateComparison.ts'
 import type { LiveConfig } from './config/index.ts'
@@ -60,6 +60,7 @@ type Opened =
 /** Everything that `openWith` prepares for a broker. */
 export interface BrokerParts extends Pick<CoreContext, Opened> {
   readonly store: WritableStore
+  readonly identity: Identity
   /** Stops the broker permanently. */
   readonly fail: (reason: string) => void
 }
@@ -96,6 +97,7 @@ export abstract class CoreBroker implements ClusterContext, ConsumeContext {
   readonly rates: RuntimeRates
   readonly memoryReports: MemoryReports
   readonly registration: Registration
+  readonly identity: Identity
   readonly admission: MemberAdmission = new MemberAdmission(this)
   readonly members: MemberLinks
   address: string
@@ -114,6 +116,7 @@ export abstract class CoreBroker implements ClusterContext, ConsumeContext {
     this.logger = logger
     this.config = config
     this.store = store
+    this.identity = parts.identity
     this.secrets = parts.secrets
     this.server = parts.server
     this.client = parts.client

@@ -31,8 +31,8 @@ export function openBroker(
   options: BrokerOptions = {}
 ): Promise<Broker> {
   return openWith(config, machine, logger, options, async given => {
-    const { platform, client, address } = given
-    const { settings, values } = config
+    const { platform, client, address, settings } = given
+    const { values } = config
     const migrates = settings.rocketmqMasters.length > 0
     if (migrates && options.openMigration === undefined)
       throw new Error('rocketmqMaster needs a broker that bin/mqbroker starts')

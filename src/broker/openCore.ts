@@ -17,7 +17,7 @@ import {
   type StoreSettings,
   type WritableStore
 } from '../store/index.ts'
-import { assertUniqueBrokerName } from './cluster/registration/index.ts'
+import { assertUniqueBrokerName, Identity } from './cluster/registration/index.ts'
 import {
   type LiveConfig,
   reportKeys,
@@ -146,14 +146,24 @@ export async function openWith<Made extends CoreBroker>(
     const internalAddress = hostText({ address: settings.internalHost, port })
     const shared = { platform, logger, client, address, internalAddress }
     const addresses = { brokerAddress: address, internalAddress }
+    const identity = new Identity({ ...shared, config })
+    if (config.isNamedAfterHost) await identity.loaded
     const broker = await create({
       ...shared,
-      settings,
-      openStore: role => openStoreFor(config, platform, logger, addresses, role, options),
+      settings: config.settings,
+      async openStore(role) {
+        const store = await openStoreFor(config, platform, logger, addresses, role, options)
+        await identity.confirm(store).catch(async (error: unknown) => {
+          await store.stop()
+          throw error
+        })
+        return store
+      },
       partsWith: async store => ({
         ...shared,
         config,
         store,
+        identity,
         server,
         secrets: new Secrets(store, platform.random, keyFile),
         fail: reason => options.onFatal?.(reason),

@@ -218,7 +218,8 @@ export class GatewayPops {
     const { caller, routes } = this.#backend.actingFor(ITSELF)
     try {
       const address = await this.#backend.leader(ROUTE_TOPIC, queue.brokerName)
-      const { body } = await caller.request(address, RequestCode.VIEW_MESSAGE_BY_ID, { offset })
+      const fields = { offset, bname: queue.brokerName }
+      const { body } = await caller.request(address, RequestCode.VIEW_MESSAGE_BY_ID, fields)
       return readMessages(body, queue.brokerName, true)[0] ?? null
     } catch (error) {
       // The message is then released, and the broker redelivers it if it still exists.
@@ -282,7 +283,9 @@ export class GatewayPops {
       [...this.#poppedGroups].map(brokerName =>
         this.#backend
           .leader(ROUTE_TOPIC, brokerName)
-          .then(address => caller.request(address, RequestCode.GATEWAY_STORE, {}, { body }))
+          .then(address =>
+            caller.request(address, RequestCode.GATEWAY_STORE, { bname: brokerName }, { body })
+          )
           // The next heartbeat may reach another leader. RocketMQ brokers do not support the
           // request.
           .catch((error: unknown) => (isFailoverError(error) ? routes.refresh(ROUTE_TOPIC) : null))
@@ -329,7 +332,8 @@ export class GatewayPops {
             originTopic: topic,
             unitMode: false,
             maxReconsumeTimes: 0,
-            extraInfo: message.handle
+            extraInfo: message.handle,
+            bname: queue.brokerName
           })
         this.#backend.logger.warn('LMQ6105: A message was dead-lettered', { group, messageId })
         this.acknowledge(member, message)

@@ -532,7 +532,7 @@ export class GatewayStorage {
       try {
         const address = await this.#backend.leader(ROUTE_TOPIC, this.brokerName)
         const call = { body: bodyOf(isLate), timeoutMs: CALL_TIMEOUT_MS }
-        const response = await caller.request(address, code, {}, call)
+        const response = await caller.request(address, code, { bname: this.brokerName }, call)
         this.#isForeign = false
         if (isLate) this.#possibleDuplicates = this.#sending.length
         return response.body

@@ -140,7 +140,7 @@ await main(async () => {
     kubernetes?.start()
     await proxy?.start()
     if (supervisor !== null) reportFallbackBrokers(broker, platform.clock, supervisor)
-    const { brokerName, shutdownGraceMs } = settings
+    const { brokerName, shutdownGraceMs } = config.settings
     const tail = namesrvAddr === '' ? '' : ` and name server is ${namesrvAddr}`
     return {
       startupLine: `The broker[${brokerName}, ${broker.address}] boot success. serializeType=JSON${tail}`,

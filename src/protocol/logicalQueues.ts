@@ -35,6 +35,17 @@ export function isLogicalBrokerName(brokerName: string): boolean {
   return brokerName.startsWith(MOCK_BROKER_PREFIX)
 }
 
+/** Returns whether a request's broker name is that of a group other than `own`. */
+export function isOtherGroup(named: string, own: string): boolean {
+  return named !== own && named !== '' && !isLogicalBrokerName(named)
+}
+
+/**
+ * Remark prefix of a request that another group forwarded, followed by the generation of its queue.
+ * Clients sign header fields, but not the remark.
+ */
+export const FORWARDED_REMARK = 'passed on for generation '
+
 /** Returns whether the segment's logical offset is known. It is unknown while a queue moves. */
 export function hasLogicalOffset({ logicOffset }: Segment): boolean {
   return logicOffset >= 0

@@ -21,3 +21,8 @@ export function pullAgain({
   }
   return { ...response(ResponseCode.PULL_RETRY_IMMEDIATELY, null, fields), opaque }
 }
+
+/** Returns the temporary rejection of a request that may be meant for another broker group. */
+export function outdatedRoute(reason: string): RemotingCommand {
+  return response(ResponseCode.SERVICE_NOT_AVAILABLE, `the route may be outdated: ${reason}`)
+}

@@ -72,6 +72,7 @@ export class SocketConnection implements OwnedConnection {
   thinkTimeMs = 0
   attachment: unknown = null
   account: string | null = null
+  hasNamedServer: boolean = false
   accountedOutputBytes = 0
   /** Tick of the last traffic in either direction. */
   activeTick: number

@@ -74,6 +74,8 @@ export interface Connection {
    * authenticated. `RemotingServer.identify` sets it.
    */
   account: string | null
+  /** Whether a request on it has named this server's broker group. */
+  hasNamedServer: boolean
 
   /** Whether it was opened for a client of another broker. */
   readonly isRelayed: boolean

@@ -25,6 +25,8 @@ export const OWN_NAMES: ReadonlySet<string> = new Set([
   POINT_STATE,
   'aclChanges.json',
   'auditPosition.json',
+  'identity.json',
+  'identity.json.tmp',
   'slaveOffsets.json',
   'sites.json'
 ])

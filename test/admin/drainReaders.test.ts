@@ -35,9 +35,10 @@ function clientsOf(c: SimulatedGroups) {
       return admin.invoke(address, RequestCode.SEND_MESSAGE_V2, fields, Buffer.from('1'))
     },
     /** Commits as the consumer of an automatically created group does. */
-    async commit({ address, groups }: Broker, group: string, offset: number, topic = 'T') {
+    async commit({ address, groups, config }: Broker, group: string, offset: number, topic = 'T') {
       await groups.ensure(group)
-      await admin.offsets.set(address, group, { topic, brokerName: 'a', queueId: 0 }, offset)
+      const { brokerName } = config.settings
+      await admin.offsets.set(address, group, { topic, brokerName, queueId: 0 }, offset)
     }
   }
 }

@@ -301,7 +301,7 @@ export class TestClient {
       unitMode: false,
       maxReconsumeTimes: null,
       batch: false,
-      brokerName: 'b',
+      brokerName: null,
       ...rest
     })
   }

@@ -500,6 +500,25 @@ export const brokerCodes: LogCodes = {
     remedy:
       'No action is needed for consumers. If the stores were not meant to be empty, stop the group, and mount its disks or restore a backup.'
   },
+  LMQ3630: {
+    level: 'warn',
+    summary:
+      'A client takes this address for that of another broker group, or may do so because the address is new.',
+    remedy:
+      'No action is needed for a minute after a start. If it lasts, check that the client reaches a name server, and that each group advertises an address of its own.'
+  },
+  LMQ3631: {
+    level: 'warn',
+    summary: 'The file in which the broker keeps its name and address could not be written.',
+    remedy: 'Fix the reported cause and restart the broker, or set `brokerName`.'
+  },
+  LMQ3632: {
+    level: 'warn',
+    summary:
+      "A consumer pulled or committed an offset that its queue does not have yet. The group's offset stays, and a pull continues at `to`.",
+    remedy:
+      'No action is needed after broker groups have changed their addresses. Otherwise check where the application gets its offsets.'
+  },
   LMQ3640: {
     level: 'warn',
     summary:

@@ -2,11 +2,13 @@ import type { Stalls } from '../../platform/index.ts'
 import type { MetadataContext } from '../metadata/context.ts'
 import type { MemberAdmission } from './admission.ts'
 import type { RunLocally } from './forward/forwarder.ts'
+import type { Identity } from './registration/identity.ts'
 import type { Registration } from './registration/registration.ts'
 
 /** This broker's role in its group, and towards name servers. */
 export interface ClusterContext extends MetadataContext {
   readonly registration: Registration
+  readonly identity: Identity
   readonly admission: MemberAdmission
   /** See `Member`. */
   readonly member: {

@@ -1,3 +1,4 @@
+import type { Timer } from '../../platform/index.ts'
 import { endOfTick, Stalls } from '../../platform/index.ts'
 import { isSlave, RequestCode } from '../../protocol/index.ts'
 import type { Membership, RaftStatus } from '../../raft/index.ts'
@@ -12,6 +13,7 @@ import type { ClusterContext } from './context.ts'
 import { Dispatcher } from './dispatch/index.ts'
 import { Forwarder, type RunLocally } from './forward/index.ts'
 import { Handover, type HandoverOutcome } from './handover.ts'
+import { OUTDATED_ROUTES_MS } from './registration/index.ts'
 
 /** Sends and pulls that are read in place, without the dispatcher. */
 export interface FastPaths {
@@ -52,6 +54,7 @@ export class Member {
   #rejection: AdmissionRule | null = null
   #membership: Membership | null = null
   #handover: Handover | null = null
+  #addressTimer: Timer | null = null
   /** Whether the last term is over. The Raft node may still win an election while it stops. */
   #isClosed: boolean = false
 
@@ -142,11 +145,12 @@ export class Member {
 
   /** Lets sends and pulls bypass the dispatcher, unless it rejects or forwards all requests. */
   #routeFrames(): void {
-    const { server, gate, admission } = this.#broker
+    const { server, gate, admission, identity } = this.#broker
     const { holdAll, forwardAll, rejectAll } = admission.state
     // Only the dispatcher reads the fields with which a proxy requests access checks.
     const isFast = (holdAll ?? forwardAll ?? rejectAll) === null && !gate.hasDemands
-    const { send, job, pull } = isFast ? this.#fastPaths : NO_FAST_PATHS
+    const { send, job } = isFast ? this.#fastPaths : NO_FAST_PATHS
+    const { pull } = isFast && !identity.isAddressNew ? this.#fastPaths : NO_FAST_PATHS
     server.handleFrame(RequestCode.SEND_MESSAGE, send)
     server.handleFrame(RequestCode.SEND_MESSAGE_V2, send)
     server.handleFrame(RequestCode.SEND_BATCH_MESSAGE, send)
@@ -169,7 +173,13 @@ export class Member {
   /** Announces this broker to the name servers, when its server listens. */
   announce(): void {
     this.stalls.start()
-    this.#broker.registration.start()
+    const { registration, identity, platform } = this.#broker
+    registration.start()
+    if (identity.isAddressNew)
+      this.#addressTimer = platform.clock.after(OUTDATED_ROUTES_MS, () => {
+        identity.settleAddress()
+        this.#routeFrames()
+      })
     for (const feature of this.#features) feature.announce?.()
   }
 
@@ -245,9 +255,11 @@ export class Member {
     this.#broker.offsets.sendBacks.stop()
     this.#forwarder.stop()
     this.stalls.stop()
+    this.#addressTimer?.cancel()
     // Lets the last responses be written.
     await endOfTick(platform.clock)
     await server.stop()
+    await this.#broker.identity.saved
     for (const feature of this.#features) if (feature.close !== undefined) await feature.close()
     // Even after a second stop() the leadership is offered, but pending requests are not awaited.
     await store.stop({ transfer: outcome === 'hurried' })

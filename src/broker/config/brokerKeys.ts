@@ -26,7 +26,7 @@ export const brokerKeys = {
   brokerName: stringKey(
     '',
     'start',
-    'Name of the group; default: host name, in a group its dLegerGroup.'
+    'Name of the group; default: the name in its store, else the host name; in a group its dLegerGroup.'
   ),
   brokerClusterName: stringKey('DefaultCluster', 'start', 'Cluster to which the group belongs.'),
   brokerId: longKey(

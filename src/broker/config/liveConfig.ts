@@ -86,6 +86,8 @@ export class LiveConfig {
    * File read by the launcher (`brokerConfigPath` of `defaults`); null for a broker without one.
    */
   readonly file: ConfigFile | null
+  /** Whether `brokerName` has the default of a single broker. */
+  readonly isNamedAfterHost: boolean
   readonly #platform: Platform
   /** `values`, except for changes that wait for a restart, such as port and directories. */
   readonly #inEffect: ConfigValues
@@ -114,6 +116,7 @@ export class LiveConfig {
         ? null
         : new ConfigFile(defaults.brokerConfigPath, platform.disk)
     this.settings = compileSettings(this.values, platform)
+    this.isNamedAfterHost = this.values.brokerName === '' && this.settings.part !== 'member'
     this.values.brokerName = this.settings.brokerName
     this.values.brokerIP1 = this.settings.publicHost
     this.values.brokerIP2 = this.settings.haHost
@@ -145,6 +148,14 @@ export class LiveConfig {
       return !isKnown && ['now', 'start'].includes(keySpec(name)!.effect) ? name : []
     })
     return { ...parsed, pending }
+  }
+
+  /** Replaces the host's name, which a new container changes. Call it before the start. */
+  keepName(brokerName: string): void {
+    if (!this.isNamedAfterHost) return
+    this.values.brokerName = this.#inEffect.brokerName = brokerName
+    this.settings = { ...this.settings, brokerName }
+    this.#shared = null
   }
 
   /** Calls the listener after each change with the keys that are in effect now. */
@@ -213,13 +224,14 @@ export class LiveConfig {
     Object.assign(this.values, next)
     const live = changes.filter(([name]) => keySpec(name)?.effect === 'now')
     Object.assign(this.#inEffect, Object.fromEntries(live))
-    // These derive from `brokerIP1` and `listenPort`, but keep their value until a restart.
-    const { peers, httpPort, internalHost } = this.settings
+    // These derive from `brokerIP1`, `listenPort` and `brokerName`, but stay until a restart.
+    const { peers, httpPort, internalHost, raftGroup } = this.settings
     this.settings = {
       ...compileSettings(this.#inEffect, this.#platform),
       peers,
       httpPort,
-      internalHost
+      internalHost,
+      raftGroup
     }
     this.#shared = null
     this.version.counter++

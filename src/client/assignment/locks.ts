@@ -36,7 +36,7 @@ export async function lockQueues(
   const response = await instance.caller.request(
     address,
     RequestCode.LOCK_BATCH_MQ,
-    {},
+    { bname: queues[0]!.brokerName },
     { body: lockBody({ instance, options }, queues), timeoutMs: LOCK_TIMEOUT_MS }
   )
   const { lockOKMQSet } = response.decodeBody()
@@ -62,7 +62,12 @@ export async function unlockQueues(
     await withFailoverRetries(instance, topic, withinMs, async () => {
       const address = await instance.leaderOf(queues[0]!)
       const code = RequestCode.UNLOCK_BATCH_MQ
-      await instance.caller.request(address, code, {}, { body, timeoutMs: UNLOCK_TIMEOUT_MS })
+      await instance.caller.request(
+        address,
+        code,
+        { bname: brokerName },
+        { body, timeoutMs: UNLOCK_TIMEOUT_MS }
+      )
     })
   } catch (error) {
     instance.logger.info('Queues could not be unlocked, their locks will expire', {

@@ -208,7 +208,7 @@ export class DeadLetters {
 
   /** Resolves a dead letter that follows an unresolved one, which the offset cannot pass. */
   async #hide(group: string, { queue, commitLogOffset }: ReceivedMessage): Promise<void> {
-    const fields = { group, positions: String(commitLogOffset) }
+    const fields = { group, positions: String(commitLogOffset), bname: queue.brokerName }
     await this.#withRetries(queue, async () => {
       const address = await this.#instance.leader(queue.topic, queue.brokerName)
       await this.#instance.caller.request(address, RequestCode.DISCARD_DEAD_LETTERS, fields)

@@ -25,7 +25,12 @@ export async function changeLiteSubscription(
     subscribeGroups(route).map(name =>
       withFailoverRetries(instance, topic, withinMs, async () => {
         const address = await instance.leader(topic, name)
-        await instance.caller.request(address, RequestCode.LITE_SUBSCRIPTION_CTL, {}, { body })
+        await instance.caller.request(
+          address,
+          RequestCode.LITE_SUBSCRIPTION_CTL,
+          { bname: name },
+          { body }
+        )
       })
     )
   )

@@ -205,7 +205,8 @@ export async function popLite(
       pollTime: call.waitMs,
       bornTime: 0,
       attemptId: call.attemptId,
-      retriesAlone: call.retriesAlone
+      retriesAlone: call.retriesAlone,
+      bname: target.brokerName
     },
     { timeoutMs: call.waitMs + RESPONSE_MARGIN_MS }
   )

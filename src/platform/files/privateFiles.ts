@@ -30,7 +30,14 @@ export async function restrictToOwner(
   if (found.every(name => names.has(name))) await restrict(directory)
 }
 
-async function restrict(path: string): Promise<void> {
+/** Skips a file that its running owner has renamed or deleted meanwhile. */
+function restrict(path: string): Promise<void> {
+  return restrictExisting(path).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== 'ENOENT') throw error
+  })
+}
+
+async function restrictExisting(path: string): Promise<void> {
   const info = await fs.lstat(path)
   const { mode } = info
   const excess = mode & (info.isDirectory() && (mode & SETGID_BIT) !== 0 ? EVERYBODY_ELSE : OTHERS)

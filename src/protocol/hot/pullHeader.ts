@@ -45,6 +45,8 @@ export class PullHeader extends HotHeader {
   expressionType = 'TAG'
   /** 5.x only, else null. */
   maxMsgBytes: number | null = null
+  /** The broker group that the client means; '' if it names none. */
+  brokerName = ''
   #seen = 0
 
   override reset(): void {
@@ -60,6 +62,7 @@ export class PullHeader extends HotHeader {
     this.subVersion = 0
     this.expressionType = 'TAG'
     this.maxMsgBytes = null
+    this.brokerName = ''
     this.#seen = 0
   }
 
@@ -114,6 +117,9 @@ export class PullHeader extends HotHeader {
       case 'maxMsgBytes':
         number = this.maxMsgBytes = readInt(bytes, at, length)
         break
+      case 'bname':
+        this.brokerName = names.text(bytes, at, length)
+        break
       default:
         return true
     }
@@ -129,9 +135,7 @@ export class PullHeader extends HotHeader {
  * Reads a pull's header without decoding the frame. Returns false if only `pullHeaderFromCommand`
  * can read it.
  */
-export function scanPullHeader(frame: Frame, into: PullHeader): boolean {
-  return scanHeader(frame, into)
-}
+export const scanPullHeader: (frame: Frame, into: PullHeader) => boolean = scanHeader
 
 /**
  * Reads the header from a decoded frame. Throws ProtocolError LMQ_BAD_HEADER with the field's name.
@@ -157,4 +161,5 @@ export function pullHeaderFromCommand(command: RemotingCommand, into: PullHeader
   into.subVersion = header.subVersion ?? 0
   into.expressionType = header.expressionType ?? 'TAG'
   into.maxMsgBytes = header.maxMsgBytes ?? null
+  into.brokerName = header.bname ?? ''
 }

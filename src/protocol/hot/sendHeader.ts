@@ -56,10 +56,13 @@ export class SendHeader extends HotHeader implements SendId {
   maxReconsumeTimes: number | null = null
   /** Whether the body is a batch. This field decides, not the request code. */
   batch: boolean = false
+  /** The broker group that the client means; '' if it names none. */
+  brokerName = ''
   producerId = 0
   sequence = 0
   /** The sequence number of the send that must be stored first, less its own; 0 for none. */
   predecessorDelta = 0
+  #lastBrokerName = ''
   #seen = 0
   #longNames: boolean = false
 
@@ -87,6 +90,7 @@ export class SendHeader extends HotHeader implements SendId {
     this.unitMode = false
     this.maxReconsumeTimes = null
     this.batch = false
+    this.brokerName = ''
     this.producerId = 0
     this.sequence = 0
     this.predecessorDelta = 0
@@ -114,6 +118,7 @@ export class SendHeader extends HotHeader implements SendId {
     this.unitMode = other.unitMode
     this.maxReconsumeTimes = other.maxReconsumeTimes
     this.batch = other.batch
+    this.brokerName = other.brokerName
     this.producerId = other.producerId
     this.sequence = other.sequence
     this.predecessorDelta = other.predecessorDelta
@@ -131,6 +136,7 @@ export class SendHeader extends HotHeader implements SendId {
     if (keyBytes === 1) return this.setShort(keySource[keyAt]!, bytes, at, length)
     const name = names.text(keySource, keyAt, keyBytes)
     if (name === 'sendId') return this.setSendId(bytes, at, at + length)
+    if (name === 'bname') return this.setShort(0x6e, bytes, at, length)
     const short = shortNames.get(name)
     if (short === undefined) return true
     this.#longNames = true
@@ -201,6 +207,16 @@ export class SendHeader extends HotHeader implements SendId {
       case 0x6d:
         this.batch = readBoolean(bytes, at, length)
         return true
+      case 0x6e: {
+        // All sends to a broker have the same one, which a comparison finds without a call.
+        const last = this.#lastBrokerName
+        let same = 0
+        while (same < length && last.charCodeAt(same) === bytes[at + same]) same++
+        if (same < length || same < last.length)
+          this.#lastBrokerName = names.text(bytes, at, length)
+        this.brokerName = this.#lastBrokerName
+        return true
+      }
       default:
         return true
     }
@@ -252,6 +268,7 @@ export function sendHeaderFromCommand(command: RemotingCommand, into: SendHeader
   into.unitMode = header.unitMode ?? false
   into.maxReconsumeTimes = header.maxReconsumeTimes ?? null
   into.batch = header.batch ?? false
+  into.brokerName = command.extFields?.['n'] ?? command.extFields?.['bname'] ?? ''
   const sendId = command.extFields?.['sendId']
   if (sendId === undefined) return
   const bytes = Buffer.from(sendId)

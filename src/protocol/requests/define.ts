@@ -54,6 +54,8 @@ export const TRAITS = {
   tracksClient: 'During a migration, it is both relayed to the RocketMQ master and handled here.',
   aboutClients:
     'It is about the connected clients, so a group that is rolled back does not relay it.',
+  retriedElsewhere: 'Java may repeat it at another group, and still name the first one.',
+  anyName: 'Any group handles it, whichever it names.',
   anyGroup: 'A proxy passes it to any broker group.',
   everyGroup: 'A proxy passes it to every broker group.',
   routes: 'Every client needs it. A proxy without an account passes it on unchecked.',
@@ -76,7 +78,7 @@ type Trait = keyof typeof TRAITS
 
 /** Fields that any request may have, besides those of its signature. */
 export const commonFields = {
-  /** Name of the broker group, for proxies. */
+  /** Name of the broker group. Proxies route by it, and other groups reject the request. */
   bname: optText,
   /** Whether queue and offsets are the logical ones of a static topic. */
   lo: flag,

@@ -125,7 +125,7 @@ export class Deliveries {
     if (commitLogOffset === null) return
     const { body } = await this.#request(topic, brokerName, 0, async () => {
       const address = await this.#backend.leader(topic, brokerName)
-      const fields = { offset: commitLogOffset }
+      const fields = { offset: commitLogOffset, bname: brokerName }
       return this.#backend
         .actingFor(ITSELF)
         .caller.request(address, RequestCode.VIEW_MESSAGE_BY_ID, fields, WHOLE_MESSAGE)

@@ -445,7 +445,8 @@ t.test('groups', async t => {
         consumerGroup,
         topic: 'T',
         queueId: 0,
-        commitOffset: 5
+        commitOffset: 5,
+        bname: 'b'
       })
     for (const [flag, kept] of [
       ['removeOffset', -1],

@@ -280,7 +280,7 @@ t.test('pending work when the leader is killed', async t => {
 
 t.test('a commit from before the failover that arrives after it lowers no offset', async t => {
   const start = await fixture(t)
-  const update = { consumerGroup: 'G', topic: 'T', queueId: 0 }
+  const update = { consumerGroup: 'G', topic: 'T', queueId: 0, bname: 'b' }
   const code = RequestCode.UPDATE_CONSUMER_OFFSET
   const olds = start.group.brokers
     .filter(broker => broker !== start.leader)

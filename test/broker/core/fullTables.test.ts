@@ -83,7 +83,8 @@ t.test('a group whose commit was rejected skips no message', async t => {
       consumerGroup,
       topic: 'T',
       queueId,
-      commitOffset
+      commitOffset,
+      bname: 'b'
     })
   await Promise.all(Array.from({ length: 500 }, (_, queueId) => commit(queueId)))
   t.match(await commit(511), { code: 1, remark: /memory for tables is full/ })

@@ -212,7 +212,8 @@ t.test('a commit delayed in a replaced connection rewinds no offset', async t =>
       consumerGroup: 'G',
       topic: 'O',
       queueId: 0,
-      commitOffset
+      commitOffset,
+      bname: 'b'
     })
   const stored = async (client: TestClient): Promise<string | undefined> => {
     const fields = { consumerGroup: 'G', topic: 'O', queueId: 0 }

@@ -79,11 +79,11 @@ const TABLES = {
     const queue = { consumerGroup: nameOf('O', n), topic: 'Wide', queueId: 0 }
     const response = await client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, {
       ...queue,
-      commitOffset: 1
+      commitOffset: 0
     })
     return ifAccepted(response, async () => {
       const { extFields } = await client.must(RequestCode.QUERY_CONSUMER_OFFSET, queue)
-      assert.equal(extFields?.['offset'], '1')
+      assert.equal(extFields?.['offset'], '0')
     })
   },
   async locks({ client }, n) {

@@ -106,7 +106,7 @@ t.test("one client's permitted load does not affect another", async t => {
 })
 
 function commit(client: TestClient, consumerGroup: string, commitOffset: string) {
-  const fields = { consumerGroup, topic: 'Shared', queueId: 0, commitOffset }
+  const fields = { consumerGroup, topic: 'Shared', queueId: 0, commitOffset, bname: 'b' }
   return client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, fields)
 }
 

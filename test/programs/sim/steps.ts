@@ -81,7 +81,12 @@ export class Steps {
   }
 
   #fields(): Record<string, string> {
-    return { consumerGroup: GROUP, topic: TOPIC, queueId: String(QUEUE_ID) }
+    return {
+      consumerGroup: GROUP,
+      topic: TOPIC,
+      queueId: String(QUEUE_ID),
+      bname: this.#group.name
+    }
   }
 
   #count(way: string): void {

@@ -2,6 +2,7 @@ import { reasonOf } from '../../../platform/index.ts'
 import {
   AccessField,
   declarations,
+  type FieldTexts,
   fieldText,
   needsKeeping,
   type RemotingCommand,
@@ -21,6 +22,7 @@ import { isCommitOfMember } from '../../metadata/clients/index.ts'
 import { LimitReachedError } from '../../metadata/topics/index.ts'
 import type { ClusterContext } from '../context.ts'
 import { type Forwarder, MemberHandshakes } from '../forward/index.ts'
+import { Addressees } from './addressees.ts'
 
 /** Passes requests to their handlers, on this node or at the leader. */
 export class Dispatcher {
@@ -28,16 +30,18 @@ export class Dispatcher {
   readonly #handlers = new Map<number, Handler>()
   #forwarder: Forwarder | null = null
   readonly #handshakes: MemberHandshakes
+  readonly #addressees: Addressees
 
   constructor(broker: ClusterContext) {
     this.#broker = broker
     this.#handshakes = new MemberHandshakes(broker)
+    this.#addressees = new Addressees(broker)
   }
 
   /** Registers the handlers with the server. Throws if a code has two. */
   install(handlers: readonly Handler[], forwarder: Forwarder): void {
     this.#forwarder = forwarder
-    const { server, gate } = this.#broker
+    const { server, gate, config, identity } = this.#broker
     for (const handler of handlers) {
       if (this.#handlers.has(handler.code))
         throw new Error(`request code ${handler.code} has two handlers`)
@@ -48,6 +52,13 @@ export class Dispatcher {
         this.#timed(
           handler.code,
           this.#checked(handler, (request, connection) => {
+            const fields: FieldTexts<'SEND_MESSAGE_V2'> | null = request.extFields
+            const named = fields?.bname || fields?.n || ''
+            if (named === config.settings.brokerName) connection.hasNamedServer = true
+            else if (named !== '' || identity.isAddressNew) {
+              const rejection = this.#addressees.rejection(named, request, connection)
+              if (rejection !== null) return rejection
+            }
             const caller = directCaller(connection, gate.quotaAccountOf(request, connection))
             return isSendBack && needsKeeping(request)
               ? this.#keep(handler, request, caller)

@@ -5,7 +5,7 @@ import { ClusterInfo, parseHostText, RequestCode, requestOf } from '../../../pro
 import type { RemotingClient } from '../../../remoting/index.ts'
 import type { Settings } from '../../config/index.ts'
 
-const QUERY_TIMEOUT_MS = 1_000
+export const QUERY_TIMEOUT_MS = 1_000
 const LEADER_ID = 0
 
 /**

@@ -52,6 +52,8 @@ export class Pull implements RequestHead {
   lacksHeartbeat: boolean = false
   /** Whether its consumer was queried for its subscription. */
   wasQueried: boolean = false
+  /** The end of its queue when it was submitted. */
+  queueEnd = 0
   /** Latest end of the hold, monotonic ms. */
   deadlineMs = 0
   /** Whether messages arrived during the hold that the filter has not evaluated. */

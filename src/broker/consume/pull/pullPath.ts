@@ -138,7 +138,8 @@ export class PullPath {
     const header = this.#header
     if (!scanPullHeader(frame, header) || (header.commandFlag & CommandFlag.response) !== 0)
       return false
-    const { consumeHooks, topics } = this.#broker
+    const { consumeHooks, topics, config } = this.#broker
+    if (header.brokerName !== config.settings.brokerName && header.brokerName !== '') return false
     // A stage needs the whole request.
     if (consumeHooks.stagesOf(topics.find(header.topic))?.pull !== undefined) return false
     const account = this.#broker.gate.isOn ? this.#admit(frame, header, connection) : ''
@@ -191,8 +192,8 @@ export class PullPath {
   }
 
   #submit(pull: Pull, first: boolean): void {
-    const unread = this.#broker.store.queues.maxOffset(pull.topic, pull.queueId) - pull.offset
-    const scheduler = unread > TAIL_MESSAGES_MAX ? this.#backlog : this.#tail
+    pull.queueEnd = this.#broker.store.queues.maxOffset(pull.topic, pull.queueId)
+    const scheduler = pull.queueEnd - pull.offset > TAIL_MESSAGES_MAX ? this.#backlog : this.#tail
     scheduler.submit(pull, first)
   }
 
@@ -249,7 +250,10 @@ export class PullPath {
     }
     const reset = this.#broker.resets.find(pull.group, pull.topic, pull.queueId)
     if (reset !== null && this.#isReset(pull, reset)) return
-    if (first && !pull.wasSlowed && usage?.mayOverdraw('command', 0) !== false) this.#commit(pull)
+    // Offsets beyond the end are those of another queue. Committing them would skip the backlog.
+    const mayCommit = !isOrdinary || Math.max(pull.offset, pull.commitOffset) <= pull.queueEnd
+    if (first && mayCommit && !pull.wasSlowed && usage?.mayOverdraw('command', 0) !== false)
+      this.#commit(pull)
     if ((!isOrdinary && this.#redirectAfterFork(pull)) || pull.connection.closed) return
     if (this.#redirectIfUnread(pull)) return
     if (usage !== null && !pull.wasSlowed && usage.readWaitMs(flowOf(pull)) > 0) {

@@ -4,7 +4,9 @@ import {
   BatchAckMessageRequestBody,
   BULK_POP_MESSAGES_MAX,
   decodePopHandle,
+  isOtherGroup,
   markedTopic,
+  outdatedRoute,
   type RemotingCommand,
   ResponseCode,
   response,
@@ -37,9 +39,14 @@ export const ackHandlers: Handlers<DeliveryContext> = {
     const ack = extended(queue, { startOffset, popTime, offsets: [offset] })
     return (await broker.modes.forHandle(queue, handle).ack(ack)) ?? response(ResponseCode.SUCCESS)
   },
-  async BATCH_ACK_MESSAGE({ body }, _caller, { modes, stats }) {
-    const records = body === null ? [] : BatchAckMessageRequestBody.decode(body).acks
-    if (records.length === 0) return response(ResponseCode.NO_MESSAGE, NOTHING_NAMED)
+  async BATCH_ACK_MESSAGE({ body }, _caller, { modes, stats, config }) {
+    const batch = body === null ? null : BatchAckMessageRequestBody.decode(body)
+    if (!batch?.acks.length) return response(ResponseCode.NO_MESSAGE, NOTHING_NAMED)
+    const { acks: records, brokerName: meant } = batch
+    const { brokerName } = config.settings
+    // Java names the group only in the body.
+    if (meant !== brokerName && isOtherGroup(meant ?? '', brokerName))
+      return outdatedRoute(`this address belongs to ${brokerName}, not to ${meant}`)
     const open: { mode: DeliveryMode; ack: PopAck }[] = []
     for (const record of records) {
       const named = ackOf(record)

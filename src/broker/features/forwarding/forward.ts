@@ -3,6 +3,7 @@ import {
   type CodeOf,
   CommandFlag,
   type FieldsOf,
+  FORWARDED_REMARK,
   ON_BEHALF_OF,
   type RemotingCommand,
   RequestCode,
@@ -21,12 +22,6 @@ import type { InvokeOptions } from './otherGroups.ts'
 export type SegmentFields = Partial<
   FieldsOf<CodeOf<'PULL_MESSAGE' | 'QUERY_CONSUMER_OFFSET' | 'SEARCH_OFFSET_BY_TIMESTAMP'>>
 >
-
-/**
- * Remark prefix of a request that another group forwarded, followed by the generation of its queue.
- * Clients sign header fields, but not the remark.
- */
-const FORWARDED_REMARK = 'passed on for generation '
 
 /** The broker's services that forwarding uses. */
 export type ForwardContext = Pick<ForwardingContext, 'config' | 'gate' | 'otherGroups'>

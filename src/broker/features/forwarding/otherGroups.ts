@@ -51,6 +51,10 @@ export class OtherGroups {
 
   constructor(broker: Needs) {
     this.#broker = broker
+    // A group that restarts may come back at another group's address.
+    broker.client.onDisconnect(() => {
+      this.#staleMs = 0
+    })
     this.#limit = broker.limits.add({
       name: 'requests to other broker groups',
       ownedBy: 'topic',

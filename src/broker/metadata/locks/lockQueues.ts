@@ -2,6 +2,7 @@ import { settlesWithin } from '../../../platform/index.ts'
 import {
   groupOfLock,
   hasShortTimeouts,
+  isOtherGroup,
   type LockBatchRequestBody,
   type LockBatchResponseBody,
   type MessageQueue,
@@ -50,13 +51,14 @@ export function requestedOf(
   body: Pick<LockBatchRequestBody, 'mqSet'>,
   broker: MetadataContext
 ): RequestedQueue[] {
+  const { brokerName } = broker.config.settings
   const requested: RequestedQueue[] = []
   for (const named of body.mqSet.slice(0, queuesMax)) {
     const { topic } = named
     const settings = broker.topics.find(topic)
-    if (settings === undefined) continue
+    if (settings === undefined || isOtherGroup(named.brokerName, brokerName)) continue
     const segment = writableSegmentOf(settings, named)
-    if (segment !== null && segment?.bname !== broker.config.settings.brokerName) continue
+    if (segment !== null && segment?.bname !== brokerName) continue
     const queueId = segment === null ? named.queueId : segment.queueId
     if (!Number.isInteger(queueId) || queueId < 0) continue
     if (queueId < queueCount(settings)) requested.push({ named, queue: { topic, queueId } })

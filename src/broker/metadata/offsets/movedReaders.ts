@@ -63,6 +63,13 @@ export class MovedReaders {
     )
   }
 
+  /** Logs that the client at `address` has an offset beyond the end, which is replaced by `to`. */
+  beyondEnd({ group, topic, queueId, offset }: ConsumerOffset, address: string, to: number): void {
+    const end = this.#store.queues.maxOffset(topic, queueId)
+    const fields = { group, topic, queueId, client: address, offset, end, to }
+    this.#logger.warn("LMQ3632: A consumer's offset is beyond the end of its queue", fields)
+  }
+
   /** Names the groups that were moved within the last `ms`; null if there are none. */
   summary(ms: number): string | null {
     const sinceMs = this.#clock.monotonicMs() - ms

@@ -96,6 +96,19 @@ export class OffsetService {
       throw new LimitReachedError('this slave cannot buffer more offsets until its master is back')
   }
 
+  /**
+   * Resolves to whether the queue certainly lacks the offset of the client at `address`, and logs
+   * that. A follower may have served messages that the leader has yet to apply, and a slave without
+   * its master does not know the end. Rejects with NotLeaderError.
+   */
+  async isBeyondEnd(commit: ConsumerOffset, address: string): Promise<boolean> {
+    const { group, topic, queueId, offset } = commit
+    await this.awaitEndOffsets()
+    if (this.local !== null || offset <= this.#store.queues.maxOffset(topic, queueId)) return false
+    this.moved.beyondEnd(commit, address, this.known(group, topic, queueId))
+    return true
+  }
+
   /** Returns the highest offset that kept send-backs let the group commit; may be Infinity. */
   commitMax(group: string, topic: string, queueId: number): number {
     const stored = this.#store.tables.consumerOffset(group, topic, queueId)

@@ -8,6 +8,7 @@ import {
   countsOffsets,
   gapEndOf,
   hideGaps,
+  isToolGroup,
   messageOffsets,
   type QueuePull,
   spansGapsUntil,
@@ -15,7 +16,7 @@ import {
   useAliases
 } from './pullGaps.ts'
 
-type Needs = Pick<MetadataContext, 'store' | 'offsets' | 'consumers' | 'term'>
+type Needs = Pick<MetadataContext, 'store' | 'offsets' | 'consumers' | 'term' | 'config'>
 
 /** A response without messages: the client continues at `offset`. */
 export type Redirect = readonly [code: number, remark: string, offset: number, minOffset?: number]
@@ -55,15 +56,17 @@ export class PullOffsets {
    */
   correct(pull: QueuePull, result: PullResult, code: number): number | null {
     if (result.status === PullStatus.OFFSET_TOO_SMALL && this.#skipDeletedTopic(pull)) return null
-    const { store, consumers, term } = this.#broker
+    const { store, consumers, term, config } = this.#broker
     const { topic, queueId, offset } = pull
-    if (offset <= result.maxOffset || !term.isActive || pull.part !== null) return code
+    if (offset <= result.maxOffset || pull.part !== null) return code
+    if (!term.isActive && !config.values.offsetCheckInSlave) return code
     if (code === ResponseCode.PULL_OFFSET_MOVED)
       result.nextBeginOffset =
-        store.queues.restartOffset(topic, queueId, offset) ?? result.nextBeginOffset
+        store.queues.restartOffset(topic, queueId, offset) ?? this.#moveBack(pull, result)
     // The reader is in the lost tail of a queue without new messages. Spark fails on "not found".
     else if (
       code === ResponseCode.PULL_NOT_FOUND &&
+      term.isActive &&
       offset !== store.tables.epochs.epochBaseOffset(topic, queueId) &&
       countsOffsets(pull, consumers)
     ) {
@@ -83,6 +86,24 @@ export class PullOffsets {
     if (result === null || result.bytes === 0) return null
     const shown = messageOffsets(pull, store)
     return shown && renumbered(result.chunks, shown)
+  }
+
+  /**
+   * Returns where a reader continues whose offset is beyond the end for no known reason: at its
+   * group's offset. RocketMQ moves it to the end, past the backlog.
+   */
+  #moveBack(pull: QueuePull, { minOffset, nextBeginOffset: end }: PullResult): number {
+    const { offsets, consumers } = this.#broker
+    const { group, topic, queueId } = pull
+    if (isToolGroup(group)) return end
+    const stored = offsets.known(group, topic, queueId)
+    const model = consumers.find(group)?.messageModel
+    // A consumer without a usable offset may have missed any message. Other readers only probe.
+    const unknown = stored > end || model === 'BROADCASTING' ? minOffset : end
+    const isUsable = stored >= 0 && stored <= end && model !== 'BROADCASTING'
+    const to = isUsable ? Math.max(stored, minOffset) : unknown
+    offsets.moved.beyondEnd(pull, pull.connection.remoteAddress, to)
+    return to
   }
 
   /**

@@ -1,4 +1,4 @@
-import { isOneway, ResponseCode, response } from '../../../protocol/index.ts'
+import { type FieldTexts, isOneway, ResponseCode, response } from '../../../protocol/index.ts'
 import type { Handlers } from '../../core/handler.ts'
 import { STATE_FULL } from '../../core/limits/index.ts'
 import { isOwnClient } from '../clients/clientInfo.ts'
@@ -27,6 +27,17 @@ export const updateConsumerOffset: Handlers<MetadataContext> = {
     const queues = queueCount(settings)
     const problem = offsetProblem(queueId, queues, offset)
     if (problem !== null) return response(ResponseCode.SYSTEM_ERROR, problem)
+    // Without a name, the offset may be that of another group's queue.
+    const texts: FieldTexts<'UPDATE_CONSUMER_OFFSET'> | null = request.extFields
+    const mayBeForeign = isOrdinary && !texts?.bname
+    if (mayBeForeign && offset > broker.store.queues.maxOffset(topic, queueId)) {
+      const commit = { group, topic, queueId, offset }
+      if (!isOwnClient(request) && (await broker.offsets.isBeyondEnd(commit, caller.address)))
+        return response(
+          ResponseCode.SYSTEM_ERROR,
+          `commitOffset[${offset}] is beyond the end of the queue: commit an offset that the queue has`
+        )
+    }
     // Our tools set an offset this way, which replaces an earlier reset.
     if (isOwnClient(request) && !broker.consumers.find(group)?.members.size)
       broker.resets.complete(group, topic, queueId)

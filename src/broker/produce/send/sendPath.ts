@@ -107,7 +107,9 @@ export class SendPath implements BatchSender {
     const signed = this.#signed
     if ((header.commandFlag & CommandFlag.response) !== 0) return false
     if (header.topic.charCodeAt(0) === PERCENT && !this.#isPlainRetry(header)) return false
-    const { topics, gate, quotas } = this.#broker
+    const { topics, gate, quotas, config } = this.#broker
+    if (header.brokerName === config.settings.brokerName) connection.hasNamedServer = true
+    else if (header.brokerName !== '') return false
     const topic = topics.find(header.topic)
     if (topic === undefined || topics.isBeingCreated(header.topic)) return false
     const { stages, properties } = this.validator

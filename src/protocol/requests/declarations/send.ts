@@ -61,14 +61,26 @@ const half = {
 }
 
 export const sendRequests = {
-  SEND_MESSAGE: define(10, ['leader', 'writes', 'errorCode', 'countsAsInput'], send),
-  SEND_MESSAGE_V2: define(310, ['leader', 'writes', 'errorCode', 'countsAsInput'], sendV2),
-  SEND_BATCH_MESSAGE: define(320, ['leader', 'writes', 'errorCode', 'countsAsInput'], sendV2),
-  SEND_REPLY_MESSAGE: define(324, ['leader', 'writes', 'errorCode'], {
+  SEND_MESSAGE: define(
+    10,
+    ['leader', 'writes', 'errorCode', 'countsAsInput', 'retriedElsewhere'],
+    send
+  ),
+  SEND_MESSAGE_V2: define(
+    310,
+    ['leader', 'writes', 'errorCode', 'countsAsInput', 'retriedElsewhere'],
+    sendV2
+  ),
+  SEND_BATCH_MESSAGE: define(
+    320,
+    ['leader', 'writes', 'errorCode', 'countsAsInput', 'retriedElsewhere'],
+    sendV2
+  ),
+  SEND_REPLY_MESSAGE: define(324, ['leader', 'writes', 'errorCode', 'retriedElsewhere'], {
     ...send,
     permission: { ...send.permission, replies: true }
   }),
-  SEND_REPLY_MESSAGE_V2: define(325, ['leader', 'writes', 'errorCode'], {
+  SEND_REPLY_MESSAGE_V2: define(325, ['leader', 'writes', 'errorCode', 'retriedElsewhere'], {
     ...sendV2,
     permission: { ...sendV2.permission, replies: true }
   }),
@@ -84,7 +96,7 @@ export const sendRequests = {
     response: { outcome: optText },
     permission: servers
   }),
-  RECALL_MESSAGE: define(370, ['leader', 'writes', 'errorCode'], {
+  RECALL_MESSAGE: define(370, ['leader', 'writes', 'errorCode', 'anyName'], {
     fields: { producerGroup: optText, topic: text, recallHandle: text },
     response: { msgId: text, MSG_REGION: optText },
     permission: { actions: PUB, topic: 'topic', text: OTHER_ACCOUNTS }

@@ -151,7 +151,7 @@ t.test("a tool's commits are recorded although its account has a consumer", asyn
   const [consumer, atVipPort, tool] = [at(port), at(port - 2), at(port)]
   await consumer.heartbeat('shop', { Orders: {} })
   const commit = (client: UserClient, topic: string, commitOffset: number) => {
-    const queue = { consumerGroup: 'shop', topic, queueId: 0 }
+    const queue = { consumerGroup: 'shop', topic, queueId: 0, bname: 'b' }
     return client.must(RequestCode.UPDATE_CONSUMER_OFFSET, { ...queue, commitOffset })
   }
   await commit(consumer, 'Orders', 1)

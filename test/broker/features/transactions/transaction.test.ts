@@ -289,6 +289,7 @@ t.test('half messages and their ends', async t => {
       const known = unresolved(broker)
       await client.oneway(RequestCode.END_TRANSACTION, {
         ...extFields,
+        bname: 'b',
         tranStateTableOffset: half.queueOffset,
         commitLogOffset: String(half.physicalOffset)
       })

@@ -20,6 +20,21 @@ export const CONSUMPTION: readonly Difference[] = [
     ]
   },
   {
+    subject: 'the next offset of a pull beyond the end, if its group has an offset',
+    rocketmq: 'the end, or the start',
+    ledgermq: 'the offset of the group',
+    reason: 'The client may have the offset of another broker group, and would skip the backlog',
+    rules: [
+      {
+        requests: PULLS,
+        field: 'header.nextBeginOffset',
+        theirs: present,
+        ours: present,
+        when: ({ exchange }) => exchange.sent.queueOffset > +exchange.ours.header.maxOffset
+      }
+    ]
+  },
+  {
     subject: 'a pull of large messages',
     rocketmq: 'may exceed `maxTransferBytesOnMessageInMemory` by one message',
     ledgermq: 'may return one message less',
