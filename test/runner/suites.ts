@@ -354,6 +354,7 @@ const COMPATIBILITY: Suite[] = [
       // A group that gets no sends after its election stalls the simple consumer for 20 s.
       night(2, '--only kill --clients grpc --slack 10000'),
       night(8, '--only scaling'),
+      night(6, '--only addresses --clients java5,go,grpc,own'),
       night(16, '--only rollout,retired,proxy-link,follower'),
       // A consumer that misses the crash stalls for about 30 s, which is more than the slack.
       night(30, '--plain --slack 17000'),

@@ -61,6 +61,30 @@ export class Links {
     return this.#addresses.get(name) ?? `${this.#prefix}.1`
   }
 
+  /** Returns an address that stays with the node if `swap` changes its other one. See `addFixed`. */
+  fixedAddress(name: string): string {
+    return `${this.#prefix}.${111 + [...this.#addresses.keys()].indexOf(name)}`
+  }
+
+  async addFixed(name: string): Promise<void> {
+    await ip('-n', name, 'addr', 'replace', `${this.fixedAddress(name)}/32`, 'dev', 'eth0')
+  }
+
+  /** Gives each of two nodes the other's address. */
+  async swap(one: string, other: string): Promise<void> {
+    const [first, second] = [this.address(one), this.address(other)]
+    for (const [name, from, to] of [
+      [one, first, second],
+      [other, second, first]
+    ] as const) {
+      await ip('-n', name, 'addr', 'del', `${from}/24`, 'dev', 'eth0')
+      await ip('-n', name, 'addr', 'add', `${to}/24`, 'dev', 'eth0')
+      this.#addresses.set(name, to)
+    }
+    for (const name of [HARNESS, ...this.#addresses.keys()])
+      await ip(...inside(name), 'neigh', 'flush', 'dev', device(name))
+  }
+
   /** From now on, traffic from `from` to `to` is dropped; the reverse direction still works. */
   async cut(from: string, to: string): Promise<void> {
     const neighbour = [this.address(to), 'lladdr', NOWHERE_MAC, 'nud', 'permanent']

@@ -200,6 +200,12 @@ export class Nodes {
     return child?.exitCode ?? null
   }
 
+  /** Gives each of two stopped nodes the other's address. */
+  async swapAddresses(one: string, other: string): Promise<void> {
+    await this.links.swap(one, other)
+    for (const name of [one, other]) this.#position(name).address = this.links.address(name)
+  }
+
   /** To all processes of the node: a broker has a supervisor. */
   signal(name: string, signal: NodeJS.Signals): void {
     const pid = this.#node(name).child?.pid

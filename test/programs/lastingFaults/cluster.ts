@@ -5,8 +5,16 @@ import { join } from 'node:path'
 import { Admin, ClientError } from '../../../src/client/index.ts'
 import { type Balancer, balancerCommands, leaderAddressOf } from '../../deploy/leaderAddress.ts'
 import { sharedNowMs } from '../chaos/events.ts'
+import type { Links } from '../chaos/links.ts'
 import { Nodes } from '../chaos/nodes.ts'
-import { BROKERS, openSystem, portOf, type System } from '../chaos/systems.ts'
+import {
+  BROKERS,
+  MEMBERS_BY_GROUP,
+  openSystem,
+  portOf,
+  RAFT_PORT,
+  type System
+} from '../chaos/systems.ts'
 import { pause, QUEUES } from '../chaos/topics.ts'
 import { firstLeader } from '../production/contents.ts'
 import { CLUSTER } from '../production/definition.ts'
@@ -31,6 +39,8 @@ export interface ClusterOptions {
   readonly balancer?: Balancer | undefined
   /** Whether the run adds groups. Only the first one is started then. */
   readonly scales?: boolean | undefined
+  /** Whether members reach each other at addresses that `Nodes.swapAddresses` does not change. */
+  readonly hasFixedPeers?: boolean | undefined
   /** Returns the folder of the LedgerMQ version with which a node starts. */
   readonly versionOf?: (node: string) => string
 }
@@ -64,7 +74,10 @@ export class Cluster {
 
   static async open(options: ClusterOptions): Promise<Cluster> {
     const system = await openSystem(options.system, 'SYNC_FLUSH', SEGMENT_BYTES)
-    const nodes = new Nodes(withOptions(system, options), options.directory)
+    const nodes: Nodes = new Nodes(
+      withOptions(system, options, () => nodes.links),
+      options.directory
+    )
     const { nameServers } = await nodes.open({
       episode: 1,
       smallDisks: false,
@@ -184,7 +197,7 @@ function syncFile({ directory }: ClusterOptions, node: string): string {
   return join(directory, `sync-ms-${node}`)
 }
 
-function withOptions(system: System, options: ClusterOptions): System {
+function withOptions(system: System, options: ClusterOptions, links: () => Links): System {
   return {
     name: system.name,
     startTimeoutMs: system.startTimeoutMs,
@@ -197,6 +210,12 @@ function withOptions(system: System, options: ClusterOptions): System {
       const lines = [...options.settings]
       if (balancer !== undefined && BROKERS.includes(node))
         lines.push(`leaderAddress=${leaderAddressOf(balancer)}`)
+      if (options.hasFixedPeers) {
+        await links().addFixed(node)
+        const members = [...MEMBERS_BY_GROUP.values()].find(ids => ids.includes(node))!
+        const peers = members.map(id => `${id}-${links().fixedAddress(id)}:${RAFT_PORT}`)
+        lines.push(`dLegerPeers=${peers.join(';')}`)
+      }
       await appendFile(command.args.at(-1)!, lines.map(line => `${line}\n`).join(''))
       if (tools === undefined || !BROKERS.includes(node)) return command
       const LD_PRELOAD = join(tools, 'slowSync.so')

@@ -47,6 +47,10 @@ export class Applications {
     this.#releases.push(this.#clients.map(client => this.#start(client, env)))
   }
 
+  signal(signal: 'SIGSTOP' | 'SIGCONT'): void {
+    for (const child of this.#releases.flat()) process.kill(-child.pid!, signal)
+  }
+
   killOldestRelease(): void {
     for (const child of this.#releases.shift()!)
       process.kill(-child.removeAllListeners('exit').pid!, 'SIGKILL')

@@ -9,6 +9,7 @@ import type { Applications } from './applications.ts'
 import { type Client, holdsLeases, isOrdered, type Kind } from './clients.ts'
 import { checkCrash } from './crashChecks.ts'
 import { POISON_EVERY, RETRIES_MAX, retire, rollOut, updateGroups } from './ordinaryDay.ts'
+import { checkPermutation, permuteAddresses } from './permutation.ts'
 import { ProxyLink } from './proxyLink.ts'
 import { scaleOutAndIn } from './scaling.ts'
 
@@ -20,6 +21,8 @@ export interface Fault {
   readonly needsAccounts?: true
   /** Whether the production cluster begins with one group, which the run replaces. */
   readonly scales?: true
+  /** See `ClusterOptions`. */
+  readonly hasFixedPeers?: true
   /** Whether it cannot run with `--plain`. */
   readonly needsProduction?: true
   /** Further lines of the brokers' configuration. */
@@ -32,6 +35,8 @@ export interface Fault {
   readonly deliveryMsMax?: number
   /** Returns whether an application takes part. By default, all do. */
   includes?(client: Client, kind: Kind): boolean
+  /** Returns whether the client's ordered messages may arrive out of order. */
+  reorders?(client: Client): boolean
   /** Runs before the applications start. */
   prepare?(): void
   /** Resolves when the fault is over, or has become permanent. */
@@ -208,6 +213,16 @@ export const FAULTS: readonly Fault[] = [
     },
     includes: (_, kind) => kind === 'concurrent' || isOrdered(kind),
     inject: retire
+  },
+  {
+    name: 'addresses',
+    title: 'permuted addresses',
+    needsProduction: true,
+    hasFixedPeers: true,
+    // Its sends name no group, so the wrong one stores them.
+    reorders: ({ name }) => name === 'go',
+    check: checkPermutation,
+    inject: (cluster, _, applications) => permuteAddresses(cluster, applications)
   },
   {
     name: 'proxy-link',

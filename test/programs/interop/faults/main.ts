@@ -134,7 +134,8 @@ async function report(
   for (const client of clientsOf(fault)) {
     for (const kind of client.kinds) {
       const figures = cells[topicOf(client, kind)]!
-      const isIntact = figures.lost === 0 && (!isOrdered(kind) || figures.reordered === 0)
+      const needsOrder = isOrdered(kind) && fault.reorders?.(client) !== true
+      const isIntact = figures.lost === 0 && (!needsOrder || figures.reordered === 0)
       print(`${title}: ${client.title}, ${KINDS[kind]}`, fault.isRocketMq || isIntact)
       console.log(`# ${Object.entries(figures).flat().join(' ')}`)
     }

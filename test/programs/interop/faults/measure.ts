@@ -59,7 +59,7 @@ export async function measure(
   options: Pick<ClusterOptions, 'tools' | 'directory' | 'balancer'>
 ): Promise<Outcome> {
   const { directory } = options
-  const { scales } = fault
+  const { scales, hasFixedPeers } = fault
   const system = fault.isRocketMq ? 'controller' : 'ledgermq'
   const addsAccounts = fault.needsAccounts && !IS_PRODUCTION
   const settings = [
@@ -68,7 +68,14 @@ export async function measure(
     ...(addsAccounts ? ACCOUNTS : [])
   ]
   const operator = addsAccounts && { operator: OPERATOR }
-  const cluster = await Cluster.open({ ...options, system, settings, scales, ...operator })
+  const cluster = await Cluster.open({
+    ...options,
+    system,
+    settings,
+    scales,
+    hasFixedPeers,
+    ...operator
+  })
   const resources = clients.flatMap(each =>
     ['Topic', 'Group'].map(type => `${type}:${topicOf(each, '*')}`)
   )
