@@ -87,6 +87,8 @@ export const PAST_CAUSES_OF: Readonly<Record<string, readonly Cause[]>> = {
   expiredUnconsumed: ['shortRetention'],
   tieredGap: ['diskFault'],
   nameTakenOver: ['storeLost', 'damage'],
+  // The operator of a run removes members at the Raft node, which records no removal.
+  membersMissing: ['disturbance', 'storeLost', 'damage'],
   consumersMoved: ['storeLost', 'damage'],
   messagesSkipped: ['rollout'],
   clocksSetBack: ['clockFault']
