@@ -288,7 +288,10 @@ t.test('a machine is replaced by one with another address', RECIPE, async t => {
   await run(update!)
   cluster.edit(m1, text => `${text}shutdownGraceSeconds=30\n`)
   for (const machine of [m1, m2]) {
-    await cluster.reports(/3 of 3 members/)
+    await until('three members', async () => {
+      const status = await run(production.line('mqadmin raftStatus'))
+      return status.match(/^n\d +(leader|voter) +up /gm)?.length === 3
+    })
     await cluster.install(machine)
   }
   t.match(m1.read('/etc/ledgermq/broker.conf'), /n0-10.0.0.14:.*shutdownGraceSeconds=30/s)
