@@ -95,7 +95,10 @@ function adviceFor(result: InitResult, shown: string): string[] {
   const lines = [
     ...rows(how, added),
     ...(steps.length === 0 ? [] : ['Then run:', ...steps.map(step => `  mqadmin ${step}`)]),
-    ...rows('Install these again, each when mqadmin raftStatus shows all members up:', updated),
+    ...rows(
+      `Install these again, each when mqadmin raftStatus -c ${layout.clusterName} shows all members up:`,
+      updated
+    ),
     'Finally run: mqadmin check'
   ]
   for (const [group, { length }] of Object.entries(layout.groups).map(
