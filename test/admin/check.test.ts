@@ -45,4 +45,11 @@ t.test('a check reports why brokers reject it', async t => {
     await check(),
     /^2 CRITICAL: RaftNode00: no response from [\d.:]+ \(too many requests\), /
   )
+
+  const empty = Buffer.from('{"brokerAddrTable":{},"clusterAddrTable":{}}')
+  server.on(RequestCode.GET_BROKER_CLUSTER_INFO, () => ({ ...response(0), body: empty }))
+  server.on(RequestCode.GET_KVLIST_BY_NAMESPACE, () => response(22))
+  const ofNewCluster = await check()
+  t.match(ofNewCluster, /^2 CRITICAL: no broker is registered; next: .*A new group waits/)
+  t.notMatch(ofNewCluster, 'raftRestore')
 })

@@ -52,6 +52,9 @@ interface Finding {
 const DAMAGE_CODE = /^LMQ(?:10(?:08|25|28|30|31|32|80)|20(?:13|18|20|25|26|31|80))$/
 const START_MEMBERS =
   'start the missing members with mqbroker, or restore their network. If most disks are lost: mqadmin raftRestore'
+/** For a cluster that may be new, and has no disks to restore. */
+const START_BROKERS =
+  'start the brokers, or read their logs. A new group waits until all its members reach each other at the ports in dLegerPeers'
 /** For brokers that the name servers list, and that therefore ran moments ago. */
 const REACH_MEMBERS =
   'start the broker with mqbroker, or restore its network. If it runs, set its brokerIP1 to an address that clients reach'
@@ -79,7 +82,8 @@ export const check = command({
     )
     context.status = level
     const next = [...new Set(shown.flatMap(nextStep))]
-    yield { status: LEVELS[level], texts: shown.map(({ text }) => text), next }
+    // A member that is being replaced is listed twice, with its old disk and its new one.
+    yield { status: LEVELS[level], texts: [...new Set(shown.map(({ text }) => text))], next }
   },
   text: ({ status, texts, next }) =>
     `${status}: ${texts.join('; ')}${next.length > 0 ? `; next: ${next.join('; ')}` : ''}\n`
@@ -132,7 +136,7 @@ async function findingsOf(context: CommandContext, cluster: string | null): Prom
       groups.set(name, { ...group, addresses })
     }
   if (groups.size === 0)
-    return [{ level: 2, text: 'no broker is registered', next: START_MEMBERS }, ...findings]
+    return [{ level: 2, text: 'no broker is registered', next: START_BROKERS }, ...findings]
   const checks = [...groups.values()].map(group => checkGroup(context, group, listings, cluster))
   const addresses = [...groups.values()].flatMap(group => [...group.addresses.values()])
   checks.push(...addresses.map(address => checkAdvertised(context, address)))
