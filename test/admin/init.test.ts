@@ -49,6 +49,7 @@ t.test('each machine gets its own files, and no key of an authority', async t =>
   const { init, files, home, read, certificate, context } = workstation(t)
   const { status, text } = await init('-m 10.0.0.11,mq-2.example,fd00::13 --with mqtt --aliases lb')
   t.equal(status, 0, text)
+  t.match(text, 'now use the context prod')
   t.match(text, /name servers +10\.0\.0\.11:9876;mq-2\.example:9876\n +MQTT.*\n.*clients-ca\.pem/)
   t.match(
     read('prod/fd00__13/conf/broker.conf'),
@@ -232,6 +233,8 @@ t.test('bad input gets an error, and nothing is written', async t => {
     '-m 10.0.0.11,10.0.0.22,10.0.0.23': /one at a time/,
     '-g broker-b -m 10.0.0.13,10.0.0.22,10.0.0.23': /same ports/,
     '-c Other': /directory of DefaultCluster/,
+    '-g broker-b --remove': /has no group broker-b/,
+    '-g broker-b --remove -m 10.0.0.21': /has no group broker-b/,
     '--inPlace': /without --inPlace/
   })
   await rejects({ [THREE]: /has other files/ }, '.config')

@@ -156,6 +156,8 @@ function layoutFor({ random }: Platform, request: InitRequest, old: Layout | nul
   for (const name of [group, base.clusterName])
     if (!NAME.test(name) || name in {})
       throw new CommandError(`"${name}": use a letter, then up to 62 letters, digits, _ and -`)
+  if (request.removes === true && base.groups[group] === undefined)
+    throw new CommandError(`this directory has no group ${group}`)
   const members = base.groups[group] ?? {}
   const addresses = request.machines?.map(parseMachine) ?? Object.values(members)
   if (addresses.length === 0)

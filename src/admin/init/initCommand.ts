@@ -66,6 +66,7 @@ export const init = command({
       context.warn(`NAMESRV_ADDR hides the context ${name}: unset it`)
     for (const warning of warnings) context.warn(warning)
     const advice = adviceFor(result, relative('', result.directory) || '.')
+    if (isOwnContext) advice.push(`Commands without -n now use the context ${name}.`)
     yield { directory: result.directory, context: name, nameServers, machines, written, advice }
   },
   text: ({ advice }) => `${advice.join('\n')}\n`
