@@ -177,14 +177,16 @@ t.test('two groups that advertise one address are named', async t => {
   t.equal(text, '127.0.0.1:3 is also advertised by a')
 })
 
-t.test('members on several machines must not advertise one loopback address', async t => {
-  const settings = await memberSettings(2, { listenPort: '3', brokerIP1: '127.0.0.1' })
-  const dLegerPeers = settings[0]!['dLegerPeers']!.replace(/(\d)-127.0.0.1/g, '$1-machine$1')
-  const [broker] = await Promise.all(
+t.test('members in containers may publish their ports on one host, but not one port', async t => {
+  const settings = await memberSettings(3, { listenPort: '3', brokerIP1: '127.0.0.1' })
+  settings[2]!['listenPort'] = '2'
+  const dLegerPeers = settings[0]!['dLegerPeers']!.replace(/(\d)-127.0.0.1/g, '$1-container$1')
+  const [first, , third] = await Promise.all(
     settings.map(each => startBroker(t, { ...each, dLegerPeers }, {}, { ...platform, network }))
   )
-  await eventually(async () => (await details(broker!, 'addressUnusable'))?.includes('by n1'))
-  t.match(await details(broker!, 'addressUnusable'), /^127.0.0.1:3 is also .*; brokerIP1 = 127/)
+  const text = await eventually(() => details(first!, 'addressUnusable'))
+  t.equal(text, '127.0.0.1:3 is also advertised by n1')
+  t.equal(await details(third!, 'addressUnusable'), undefined)
 })
 
 t.test('an address that the machine has lost is named, one that it never had is not', async t => {

@@ -1,12 +1,7 @@
 import { reasonOf } from '../../../platform/index.ts'
-import { DLQ_PREFIX, parseHostText, timeToLiveMs } from '../../../protocol/index.ts'
+import { DLQ_PREFIX, timeToLiveMs } from '../../../protocol/index.ts'
 import { sharedAddresses } from '../../cluster/registration/clusterGroups.ts'
-import {
-  keyWarnings,
-  type LiveConfig,
-  settingDifferences,
-  UNROUTABLE_HOST
-} from '../../config/index.ts'
+import { keyWarnings, type LiveConfig, settingDifferences } from '../../config/index.ts'
 import type { MemberContext } from '../context.ts'
 
 const HOUR_MS = 3_600_000
@@ -90,12 +85,6 @@ function addressProblems(broker: MemberContext): string[] {
   for (const { id, connected, brokerAddress } of members)
     if (id !== selfId && connected && brokerAddress === address)
       texts.push(`${address} is also advertised by ${id}`)
-  const hosts = members.map(({ raftAddress }) => parseHostText(raftAddress)?.address ?? 'localhost')
-  const machines = new Set(hosts.filter(host => !UNROUTABLE_HOST.test(host)))
-  if (UNROUTABLE_HOST.test(publicHost) && machines.size > 1)
-    texts.push(
-      `brokerIP1 = ${publicHost} does not lead here from the machines of the other members`
-    )
   // An address that the machine never had may be translated, as for a container.
   const present = platform.network.hostAddresses()
   for (const host of present) knownHostAddresses.add(host)
