@@ -124,6 +124,27 @@ t.test(
   }
 )
 
+t.test('a broker starts although another group with accounts has its listed address', async t => {
+  const accounts = {
+    authenticationEnabled: 'true',
+    initAuthenticationUser: '{"username":"admin","password":"of-admin"}',
+    innerClientAuthenticationCredentials: '{"accessKey":"inner","secretKey":"of-inner"}'
+  }
+  const settings = { ...accounts, storePathRootDir: newDirectory(), brokerName: '' }
+  await halt(await start(t, settings, onHost('first')))
+  const other = await start(t, { ...accounts, brokerName: 'other' })
+  const namesrvAddr = await nameServer(t)
+  const lost = { clusterName: 'DefaultCluster', brokerName: 'first', brokerId: 0 }
+  const routes = new TestClient(t, namesrvAddr)
+  const listed = await routes.invoke(RequestCode.REGISTER_BROKER, {
+    ...lost,
+    brokerAddr: other.address
+  })
+  t.equal(listed.code, SUCCESS)
+  const second = await startBroker(t, { ...settings, namesrvAddr }, { platform: onHost('second') })
+  t.equal(second.config.settings.brokerName, 'first')
+})
+
 t.test('requests for another group change nothing', async t => {
   const broker = await start(t)
   await backlog(t, broker)

@@ -1,9 +1,9 @@
 /** The name and address with which a broker last ran, in a file next to its store. */
 import { join } from 'node:path'
 import { reasonOf } from '../../../platform/index.ts'
-import { RequestCode, ResponseCode, requestOf } from '../../../protocol/index.ts'
+import { ResponseCode } from '../../../protocol/index.ts'
 import type { CoreContext } from '../../core/context.ts'
-import { listedLeaders, QUERY_TIMEOUT_MS } from './ownName.ts'
+import { listedLeaders, statusOfNamesake } from './ownName.ts'
 import { STORED_GROUPS } from './storedGroups.ts'
 
 type Needs = Pick<CoreContext, 'platform' | 'logger' | 'config' | 'client' | 'address'>
@@ -74,15 +74,13 @@ export class Identity {
 
   async #assertNotRunning(): Promise<void> {
     const { config, client, address } = this.#broker
-    const { brokerName: bname } = config.settings
     for (const holder of await listedLeaders(config.settings, client)) {
       if (holder === address) continue
       // Name servers list a lost machine for a while, and another group may have its address.
-      const query = requestOf(RequestCode.RAFT_STATUS, { bname })
-      const reply = await client.invoke(holder, query, QUERY_TIMEOUT_MS).catch(() => null)
+      const reply = await statusOfNamesake(config.settings, client, holder).catch(() => null)
       if (reply !== null && reply.code !== ResponseCode.SERVICE_NOT_AVAILABLE)
         throw new Error(
-          `this store belongs to the broker ${bname}, which runs at ${holder}. Stop that one, or set another brokerName for this copy`
+          `this store belongs to the broker ${config.settings.brokerName}, which runs at ${holder}. Stop that one, or set another brokerName for this copy`
         )
     }
   }

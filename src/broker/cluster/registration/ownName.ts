@@ -1,11 +1,19 @@
 /** Keeps an empty broker from taking the name of another one, whose messages it would hide. */
 import { join } from 'node:path'
 import type { Disk } from '../../../platform/index.ts'
-import { ClusterInfo, parseHostText, RequestCode, requestOf } from '../../../protocol/index.ts'
+import {
+  ClusterInfo,
+  parseHostText,
+  type RemotingCommand,
+  RequestCode,
+  requestOf,
+  signed
+} from '../../../protocol/index.ts'
 import type { RemotingClient } from '../../../remoting/index.ts'
 import type { Settings } from '../../config/index.ts'
 
-export const QUERY_TIMEOUT_MS = 1_000
+const QUERY_TIMEOUT_MS = 1_000
+const STATUS_TIMEOUT_MS = 3_000
 const LEADER_ID = 0
 
 /**
@@ -42,6 +50,19 @@ export async function listedLeaders(
     response.status === 'rejected' ? [] : (response.value ?? [])
   )
   return [...new Set(listed)]
+}
+
+/**
+ * Requests the Raft status of another broker with this one's name. One of another group responds
+ * with SERVICE_NOT_AVAILABLE, but checks the account first.
+ */
+export function statusOfNamesake(
+  { brokerName: bname, innerCredentials }: Settings,
+  client: RemotingClient,
+  address: string
+): Promise<RemotingCommand> {
+  const request = signed(requestOf(RequestCode.RAFT_STATUS, { bname }), innerCredentials)
+  return client.invoke(address, request, STATUS_TIMEOUT_MS)
 }
 
 /** Returns why this broker is rejected, and the settings that fix it. */

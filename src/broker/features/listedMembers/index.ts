@@ -2,24 +2,17 @@
  * Compares the members that `dLegerPeers` lists with those of the group, and makes a broker that
  * ran alone the first of them (docs/operating/raft.md#from-a-single-broker-to-three).
  */
-import {
-  isGroupTopic,
-  RaftStatusBody,
-  RequestCode,
-  ResponseCode,
-  requestOf,
-  signed
-} from '../../../protocol/index.ts'
+import { isGroupTopic, RaftStatusBody, ResponseCode } from '../../../protocol/index.ts'
 import type { ChangeResult, MembershipChange } from '../../../raft/index.ts'
 import { CLUSTER, TEXT_VALUES, ValueMap } from '../../../store/index.ts'
 import type { ClusterContext } from '../../cluster/context.ts'
+import { statusOfNamesake } from '../../cluster/registration/index.ts'
 import { parsePeers } from '../../config/index.ts'
 import type { AdmissionRule } from '../../core/admission.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 
 const POLL_MS = 500
-const QUERY_TIMEOUT_MS = 3_000
 const WAITING = {
   code: ResponseCode.SERVICE_NOT_AVAILABLE,
   remark: 'this broker waits for the other members in its dLegerPeers: see mqadmin check'
@@ -191,8 +184,7 @@ export class ListedMembers implements Feature {
 
   async #isGroup(address: string): Promise<boolean> {
     const { client, config } = this.#broker
-    const request = signed(requestOf(RequestCode.RAFT_STATUS), config.settings.innerCredentials)
-    const { body } = await client.invoke(address, request, QUERY_TIMEOUT_MS)
+    const { body } = await statusOfNamesake(config.settings, client, address)
     return RaftStatusBody.decode(body).members.filter(({ role }) => role === 'voter').length > 1
   }
 }
