@@ -170,7 +170,8 @@ t.test("a company's certificate serves all machines, also later ones", async t =
     'expired.key': expired.key,
     'other.pem': other.cert,
     'other.key': other.key,
-    'both.pem': root.cert + root.key
+    'both.pem': root.cert + root.key,
+    'bare.cer': root.cert.replace(/-----.*\n/g, '')
   }
   for (const [name, text] of Object.entries(texts)) write(name, text)
   const given = (cert: string, key: string, ca: string) =>
@@ -183,6 +184,7 @@ t.test("a company's certificate serves all machines, also later ones", async t =
     ['own.key', 'own.key', 'root.pem', /no certificate/],
     ['expired.pem', 'expired.key', 'root.pem', /valid only from/],
     ['chain.pem', 'own.key', 'both.pem', /has a private key/],
+    ['chain.pem', 'own.key', 'bare.cer', /authorities must be in PEM format/],
     ['missing.pem', 'own.key', 'root.pem', /missing\.pem/]
   ] as const)
     t.match(await given(cert, key, ca), { status: 1, text: error })

@@ -66,6 +66,7 @@ export function checkCertificate(
     throw new Error('its key must be in PEM format, without a password')
   if (!own.checkPrivateKey(createPrivateKey(key))) throw new Error('it does not match its key')
   const authorities = parse(trusted)
+  if (authorities.length === 0) throw new Error('the trusted authorities must be in PEM format')
   const unused = new Set([...authorities, ...intermediates])
   for (let link = own; ; ) {
     const { validFrom, validTo, subject, issuer } = link
