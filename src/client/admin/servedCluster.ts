@@ -48,7 +48,7 @@ export function serveOneCluster(client: Requester, choice: ClusterChoice): void 
     if (served === null) await attempts.get('')
     if (served !== null || !hasAccessControl) return served
     const error = new ClientError('NO_LEADER', `the cluster ${name || 'to serve'} is unknown`)
-    outages.failed(attempts, 'LMQ6130: No cluster is served: name it in the settings', error)
+    outages.failed(attempts, 'LMQ6130: No cluster is served: start it, or name it', error)
     throw error
   })
 }
