@@ -68,8 +68,7 @@ export function helpText(command: Command): string {
 /** The output of `mqadmin --help`. With the next prompt, it fits 24 lines of 80 columns. */
 export const EVERYDAY_HELP = `Usage: mqadmin <command> [-n <name servers>] [--format json] [options]
 
-Cluster    init                Write the files of a secured cluster
-           check               Is all well? Name each problem and its remedy
+Cluster    check               Is all well? Name each problem and its remedy
            clusterList         Show the clusters and their brokers
            raftStatus          Show the leader and the members of each group
 Topics     topicList           List the topics
@@ -85,6 +84,7 @@ Consumers  consumerProgress    Show the consumer groups and their lag
 Start with:  export NAMESRV_ADDR=127.0.0.1:9876    (instead of -n each time)
              mqadmin check
 
+mqadmin help init        Set up a secured cluster on three machines
 mqadmin help <command>   Show the options of a command, and an example
 mqadmin help             List all commands by subject: users, backups, scaling
 mqadmin --version        Print the version

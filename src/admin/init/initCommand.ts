@@ -67,9 +67,10 @@ export const init = command({
     for (const warning of warnings) context.warn(warning)
     const advice = adviceFor(result, relative('', result.directory) || '.')
     if (isOwnContext) advice.push(`Commands without -n now use the context ${name}.`)
-    yield { directory: result.directory, context: name, nameServers, machines, written, advice }
+    context.note('%s\n', advice.join('\n'))
+    yield { directory: result.directory, context: name, nameServers, machines, written }
   },
-  text: ({ advice }) => `${advice.join('\n')}\n`
+  text: () => ''
 })
 
 /** Returns the lines that tell the operator what to do next. */
