@@ -56,7 +56,9 @@ export const updateTopic = command({
     yield* atEach(context, context.targets(options), async function* (brokerAddr) {
       try {
         const { remark } = await context.admin.topics.put(brokerAddr, config)
-        if (remark) context.warn(`${brokerAddr}: ${remark}`)
+        // RocketMQ leaves a meaningless remark in its successful responses.
+        if (remark && remark !== 'not set any response code')
+          context.warn(`${brokerAddr}: ${remark}`)
         yield { type: 'topic' as const, brokerAddr, ...config }
       } catch (error) {
         // The fixed list of `-o` would name the skipped group.
