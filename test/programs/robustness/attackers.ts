@@ -1,6 +1,12 @@
 import net from 'node:net'
 import tls from 'node:tls'
-import { decodeCommand, FrameReader, RequestCode } from '../../../src/protocol/index.ts'
+import {
+  decodeCommand,
+  FrameReader,
+  isOtherGroup,
+  type RemotingCommand,
+  RequestCode
+} from '../../../src/protocol/index.ts'
 import type { SeededRandom } from '../../helpers/seededRandom.ts'
 import type { FrameMaker } from './frames.ts'
 
@@ -13,8 +19,17 @@ const CONNECTION_MS_MAX = 60_000
 /** A partial frame is abandoned after this time. */
 const LYING_MS = 300
 
-/** Requests without a response: an END_TRANSACTION that decides nothing. */
-const SILENT_CODES: ReadonlySet<number> = new Set([RequestCode.END_TRANSACTION])
+/** The name in the recorded frames. A broker with another one would reject them unread. */
+export const TARGET_NAME = 'RaftNode00'
+
+/**
+ * Whether a request may get no response: an END_TRANSACTION that decides nothing, or an offset
+ * query for another group, because clients take any error for a missing offset.
+ */
+function mayBeSilent({ code, extFields }: RemotingCommand): boolean {
+  if (code !== RequestCode.QUERY_CONSUMER_OFFSET) return code === RequestCode.END_TRANSACTION
+  return isOtherGroup(extFields?.['bname'] || extFields?.['n'] || '', TARGET_NAME)
+}
 
 export interface Findings {
   requests: number
@@ -53,7 +68,7 @@ export class RequestAttacker {
       const { bytes, command } = this.#maker.next()
       if (command === null) continue
       const oneway = (command.flag & 2) !== 0
-      if (!oneway && !SILENT_CODES.has(command.code)) {
+      if (!oneway && !mayBeSilent(command)) {
         const text = JSON.stringify(command.extFields)?.slice(0, 700) ?? ''
         const body = command.body?.subarray(0, 100).toString('latin1')
         this.#waiting.set(command.opaque, {

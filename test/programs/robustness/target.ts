@@ -1,6 +1,7 @@
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import process from 'node:process'
 import { type Broker, LiveConfig, openBroker } from '../../../src/broker/index.ts'
+import { TARGET_NAME } from './attackers.ts'
 import { NameServer, NamesrvConfig } from '../../../src/namesrv/index.ts'
 import {
   BoundedLogger,
@@ -73,7 +74,7 @@ const { raftPorts } = settings
 const members = localMembers(raftPorts.map(raftPort => [0, raftPort]))
 const group = {
   cluster: 'victims',
-  name: 'victim',
+  name: TARGET_NAME,
   nameServers: `127.0.0.1:${nameServer.port}`,
   members
 }
