@@ -16,6 +16,8 @@ export function addressOf({ ip }: Machine): string {
  */
 export class BrokerGroup {
   name: string
+  /** A single broker takes it as its name if its store has none. */
+  hostName: string
   members: readonly Machine[]
   readonly running = new Map<Machine, Broker>()
   /** Its three machines. A single broker may move between them. */
@@ -28,6 +30,7 @@ export class BrokerGroup {
   constructor(cluster: SimCluster, index: number, size: number) {
     this.#cluster = cluster
     this.name = size === 1 ? `host-${index}` : `broker-${index}`
+    this.hostName = this.name
     this.machines = cluster.brokerMachines[index]!
     this.members = this.machines.slice(0, size)
     for (const { disk } of this.machines) disk.shownBytes = DISK_BYTES
@@ -87,19 +90,22 @@ export class BrokerGroup {
     if (this.members.length === 1) availability.forget(this.name)
   }
 
-  /** Gives a single broker that is down another host name. The former name never returns. */
-  rename(name: string, machine: Machine): void {
+  /** Names a single broker without a store after its host. The former name never returns. */
+  rename(machine: Machine): void {
     this.#cluster.availability.forget(this.name)
-    this.name = name
+    this.name = this.hostName
     this.members = [machine]
-    this.#endOutage = this.#cluster.availability.begin('outage', name)
+    this.#endOutage = this.#cluster.availability.begin('outage', this.name)
   }
 
   async #start(machine: Machine): Promise<void> {
     const cluster = this.#cluster
-    const { name, members } = this
+    const { name, hostName, members } = this
     const process = machine.spawn(owner => cluster.network.of(owner))
-    const platform = { ...process.platform, host: { ...process.platform.host, name: () => name } }
+    const platform = {
+      ...process.platform,
+      host: { ...process.platform.host, name: () => hostName }
+    }
     const grouped = {
       enableDLegerCommitLog: 'true',
       dLegerGroup: name,

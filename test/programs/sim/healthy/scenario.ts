@@ -147,9 +147,10 @@ export class HealthyRun implements Scenario {
     await group.stop(member!, random.pick(['stop', 'kill']))
     const hasVolume = random.chance(0.25)
     if (!hasVolume) group.wipe(member!)
-    if (hasVolume || random.chance(0.8)) {
-      if (!hasVolume) this.#lostNames.push(group.name)
-      group.rename(`${group.name}x`, hasVolume ? member! : random.pick(group.machines))
+    if (hasVolume || random.chance(0.8)) group.hostName += 'x'
+    if (!hasVolume && group.hostName !== group.name) {
+      this.#lostNames.push(group.name)
+      group.rename(random.pick(group.machines))
     }
     await scheduler.delay(random.skewed(100, 10_000))
     await group.start()
