@@ -275,8 +275,8 @@ t.test('mqadmin and the quick start against a real cluster (1 broker)', async t 
     const done = `update broker config success, ${address}\n`
     t.equal(await output(`${change} -k fileReservedTime -v 71`), done)
     t.match(
-      await output(`${change} -k listenPort -v 1`),
-      /success.*\nlistenPort: only read at startup/
+      await output(`${change} -k brokerIP2 -v 127.0.0.2`),
+      /success.*\nbrokerIP2: only read at startup/
     )
     t.match(await output(`getBrokerConfig -b ${address}`), /^fileReservedTime += {2}71$/m)
     t.match(await output('getBrokerConfig -c C'), /^=+Master: /)

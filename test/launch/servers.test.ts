@@ -109,11 +109,7 @@ t.test('mqbroker', async t => {
         line,
         `The broker[broker-a, 127.0.0.1:${port}] boot success. serializeType=JSON and name server is ${namesrv}`
       )
-      t.equal(
-        program.stdout.match(/colour/g)?.length,
-        2,
-        'warned of once: in the text and as a field'
-      )
+      t.equal(program.stdout.match(/colour/g)?.length, 1, 'warned of once')
       t.match(program.stdout, /WARN broker - LMQ3037: Unknown key in the configuration: colour/)
 
       t.equal(await responses(port - 2), true, 'clients with vipChannelEnabled')

@@ -117,7 +117,10 @@ t.test("an account's committed sends do not count, however long others congest",
 })
 
 t.test("one account's requests to other groups leave capacity for others", thorough(), async t => {
-  const client = { invoke: () => new Promise(() => {}) } as unknown as RemotingClient
+  const client = {
+    invoke: () => new Promise(() => {}),
+    onDisconnect() {}
+  } as unknown as RemotingClient
   const config = {
     settings: { ...broker.config.settings, nameServers: ['silent:1'] },
     values: broker.config.values
