@@ -55,7 +55,7 @@ export class Addressees {
             connection,
             `${brokerName} has a new address, and the request names no group`
           )
-    if (!isOtherGroup(named, brokerName) || this.#mayBeRetriedSend(request, connection)) return null
+    if (!isOtherGroup(named, brokerName) || this.#storesSend(request, connection)) return null
     return this.#reject(connection, `this address belongs to ${brokerName}, not to ${named}`)
   }
 
@@ -96,14 +96,18 @@ export class Addressees {
    * one at another group with the same header (`MQClientAPIImpl.onExceptionImpl`), and reports a
    * rejection to the application. A route can be wrong about this address only soon after the
    * start, and is not if the connection has named this group before.
+   *
+   * A broker that is named after its host and has not moved also stores sends for other names:
+   * they are for the container that it has replaced, whose route may be the topic's only one.
    */
-  #mayBeRetriedSend(request: RemotingCommand, connection: Connection): boolean {
-    const { platform, topics } = this.#broker
-    const isSend = declarations.get(request.code)?.retriedElsewhere === true
-    if (!isSend || request.language !== LanguageCode.JAVA) return false
+  #storesSend(request: RemotingCommand, connection: Connection): boolean {
+    const { platform, topics, config, identity } = this.#broker
+    if (declarations.get(request.code)?.retriedElsewhere !== true) return false
     const topic = topics.find(topicIn(request) ?? '')
     // Java never moves a send for which the application has selected a queue.
     if (topic !== undefined && keepsOrder(topic)) return false
+    if (config.isNamedAfterHost && !identity.isAddressNew) return true
+    if (request.language !== LanguageCode.JAVA) return false
     const upMs = platform.clock.monotonicMs() - this.#startedMs
     return connection.hasNamedServer || upMs > OUTDATED_ROUTES_MS
   }
