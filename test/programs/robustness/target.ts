@@ -1,7 +1,6 @@
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import process from 'node:process'
 import { type Broker, LiveConfig, openBroker } from '../../../src/broker/index.ts'
-import { TARGET_NAME } from './attackers.ts'
 import { NameServer, NamesrvConfig } from '../../../src/namesrv/index.ts'
 import {
   BoundedLogger,
@@ -10,6 +9,7 @@ import {
   type Logger
 } from '../../../src/platform/index.ts'
 import { localMembers, memberSettings } from '../../helpers/launcher.ts'
+import { TARGET_NAME } from './attackers.ts'
 import type { TargetReport, TargetSettings } from './targetProcess.ts'
 
 /**
