@@ -518,7 +518,7 @@ export const MUTANTS: readonly Mutant[] = [
     'store/metadata/trims.js',
     "if (position > Math.min(...tables.collect('oldestOnDisk')))",
     'if (position < 0)',
-    { test: 'store/features/transactions.test.js' }
+    { test: 'store/transactions.test.js' }
   ),
   one(
     'M37',
