@@ -56,9 +56,7 @@ export const updateTopic = command({
     yield* atEach(context, context.targets(options), async function* (brokerAddr) {
       try {
         const { remark } = await context.admin.topics.put(brokerAddr, config)
-        // RocketMQ leaves a meaningless remark in its successful responses.
-        if (remark && remark !== 'not set any response code')
-          context.warn(`${brokerAddr}: ${remark}`)
+        if (remark) context.warn(`${brokerAddr}: ${remark}`)
         yield { type: 'topic' as const, brokerAddr, ...config }
       } catch (error) {
         // The fixed list of `-o` would name the skipped group.

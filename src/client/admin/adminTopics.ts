@@ -35,7 +35,8 @@ export class TopicAdmin {
       RequestCode.UPDATE_AND_CREATE_TOPIC,
       headerOf(config)
     )
-    return { ...config, remark }
+    // RocketMQ leaves a meaningless remark in its successful responses.
+    return { ...config, remark: remark === 'not set any response code' ? null : remark }
   }
 
   /**
