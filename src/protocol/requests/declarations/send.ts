@@ -60,22 +60,12 @@ const half = {
   transactionId: optText
 }
 
+const SEND_TRAITS = ['leader', 'writes', 'errorCode', 'countsAsInput', 'retriedElsewhere'] as const
+
 export const sendRequests = {
-  SEND_MESSAGE: define(
-    10,
-    ['leader', 'writes', 'errorCode', 'countsAsInput', 'retriedElsewhere'],
-    send
-  ),
-  SEND_MESSAGE_V2: define(
-    310,
-    ['leader', 'writes', 'errorCode', 'countsAsInput', 'retriedElsewhere'],
-    sendV2
-  ),
-  SEND_BATCH_MESSAGE: define(
-    320,
-    ['leader', 'writes', 'errorCode', 'countsAsInput', 'retriedElsewhere'],
-    sendV2
-  ),
+  SEND_MESSAGE: define(10, SEND_TRAITS, send),
+  SEND_MESSAGE_V2: define(310, SEND_TRAITS, sendV2),
+  SEND_BATCH_MESSAGE: define(320, SEND_TRAITS, sendV2),
   SEND_REPLY_MESSAGE: define(324, ['leader', 'writes', 'errorCode', 'retriedElsewhere'], {
     ...send,
     permission: { ...send.permission, replies: true }
