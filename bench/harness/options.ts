@@ -129,11 +129,11 @@ export const PEERS = [
 ] as const
 export type PeerName = (typeof PEERS)[number]
 
-/** What `--zones` adds to the machine's own times. */
+/** The delays that `--zones` adds to the machine's own. */
 export interface ZoneDelays {
   /** Between two members. */
   roundTripMs: number
-  /** Of each fsync, msync and write with O_DSYNC. */
+  /** Delay of each fsync, msync and write with O_DSYNC. */
   fsyncMs: number
 }
 

@@ -20,7 +20,7 @@ const DENIALS = [
   ['permission', /has no permission to access |Need admin permission |No default permission for /]
 ] as const
 
-/** What is missing, by kind of failure. Each has a remedy in mqadmin and in the console. */
+/** The kind of failure for each need. Each need has a remedy in mqadmin and in the console. */
 const KINDS = {
   server: 'unreachable',
   /** The server requires TLS, and has no certificate that could be verified. */
@@ -37,7 +37,7 @@ export type Need = keyof typeof KINDS
 
 /** Why requests have failed. */
 export interface Diagnosis {
-  /** Of several kinds, the one at the earliest step of a request. Null for any other failure. */
+  /** The kind at the earliest step of a request; null for any other failure. */
   readonly kind: (typeof KINDS)[Need] | null
   /** The failure's text, with causes in place of the errors of sockets. */
   readonly text: string

@@ -103,10 +103,9 @@ function adviceFor(result: InitResult, shown: string): string[] {
     ),
     'Finally run: mqadmin check'
   ]
-  for (const [group, { length }] of Object.entries(layout.groups).map(
-    ([name, members]) => [name, Object.keys(members)] as const
-  ))
-    if (length < 3) lines.push(`${group} does not survive the loss of a machine: that takes three.`)
+  for (const [group, members] of Object.entries(layout.groups))
+    if (Object.keys(members).length < 3)
+      lines.push(`${group} does not survive the loss of a machine: that takes three.`)
   const gateways = {
     proxy: `  proxy (gRPC)   ${addressesOf(layout, 'proxy', 'grpcServerPort')}`,
     mqtt: `  MQTT           ${addressesOf(layout, 'mqtt', 'mqttTlsPort')}`,

@@ -1,4 +1,4 @@
-/** What runs on which machine of a cluster that `mqadmin init` has written. */
+/** The machines and services of a cluster that `mqadmin init` has written. */
 import { CommandError } from '../cli/errors.ts'
 
 /** Default ports. Each is named after its setting, except the first four. */

@@ -1,5 +1,4 @@
-import type { Timer } from '../../platform/index.ts'
-import { endOfTick, Stalls } from '../../platform/index.ts'
+import { endOfTick, Stalls, type Timer } from '../../platform/index.ts'
 import { isSlave, RequestCode } from '../../protocol/index.ts'
 import type { Membership, RaftStatus } from '../../raft/index.ts'
 import type { FrameHandler } from '../../remoting/index.ts'

@@ -107,7 +107,7 @@ const pongTable = {
   internalAddress: ['string', 5]
 } as const
 
-/** What a member reports about itself each second. */
+/** The disk size, settings and addresses that a member reports each second. */
 export type PeerReport = Omit<MessageOf<typeof pongTable>, 'wallMs'>
 
 export const pongCodec = codec('Pong', pongTable)
