@@ -1,9 +1,10 @@
 // tier: thorough (starts many processes)
 import { execFileSync, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { open } from 'node:fs/promises'
 import { connect, createServer } from 'node:net'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import process from 'node:process'
 import t from 'tap'
@@ -27,7 +28,9 @@ const PUBLISH = `for (const port of [9876, 10911]) require('net').createServer(o
 t.test('the recipe for Testcontainers works', { skip: lacksNamespaces }, async t => {
   const guide = readFileSync(join(root, 'docs/guides/testcontainers.md'), 'utf8')
   const script = (name: string): string => new RegExp(`${name} = """([^]*?)"""`).exec(guide)![1]!
-  const home = t.testdir()
+  // The path of a socket file has at most 107 bytes, which a folder in the checkout can exceed.
+  const home = mkdtempSync(join(tmpdir(), 'ledgermq-ports-'))
+  t.teardown(() => rmSync(home, { recursive: true }))
   const env = { PATH: `${root}/bin:${process.env['PATH']}`, SOCKETS: `${home}/`, PUBLISH }
   const start = `ip link set lo up; node -e "$PUBLISH" & ${script('START')}`
   const container = new Program(t, 'unshare', [...NAMESPACES, 'sh', '-c', start], { env })
