@@ -404,7 +404,7 @@ export class MemoryDisk {
       for (let at = 0; at < bytes.length; at += SECTOR_BYTES)
         if (isAllSame || isSame(at, at + SECTOR_BYTES)) inode.dirty.delete(sectorOf(position + at))
     }
-    inode.durableLength = taken.length
+    inode.durableLength = Math.max(inode.durableLength, taken.length)
   }
 
   identity(path: string): string {

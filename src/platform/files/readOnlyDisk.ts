@@ -2,7 +2,8 @@ import type { Disk, DiskFile } from '../disk.ts'
 
 /**
  * A disk that is never changed: writes and deletions do nothing, and a created file is empty. For
- * tools that show what a start would do.
+ * tools that show what a start would do. Reads see the writes of `writeDurably`, which are kept in
+ * memory, because a start restores the last entries of a log with them.
  */
 export function readOnlyDisk(disk: Disk): Disk {
   const nothing = async (): Promise<void> => {}
@@ -18,10 +19,22 @@ export function readOnlyDisk(disk: Disk): Disk {
     async open(path, options): Promise<DiskFile> {
       if (options?.create !== true || (await disk.exists(path))) {
         const file = await disk.open(path)
+        const writes: { bytes: Buffer; at: number }[] = []
         return {
           path,
-          read: (target, offset, length, position) => file.read(target, offset, length, position),
+          async read(target, offset, length, position) {
+            const range = target.subarray(offset, offset + length)
+            let count = await file.read(target, offset, length, position)
+            for (const { bytes, at } of writes) {
+              if (at > position + count || at + bytes.length <= position) continue
+              const to = Math.max(at - position, 0)
+              count = Math.max(count, to + bytes.copy(range, to, Math.max(position - at, 0)))
+            }
+            return count
+          },
           ...unwritten,
+          writeDurably: async (buffers, at) =>
+            void writes.push({ bytes: Buffer.concat(buffers), at }),
           size: () => file.size(),
           close: () => file.close()
         }

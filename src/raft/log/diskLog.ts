@@ -40,6 +40,8 @@ export class DiskLog extends ReadableLog implements RaftLog {
   #released: number
   /** Entries up to this index were handed to the index file. */
   #indexed: number
+  /** The last write that the listener was told of, which may be only in the journal. */
+  #reportedSeq = -1
   readonly #watermark: WatermarkSaver
   #failure: Error | null = null
   #newestSegment: Segment
@@ -64,12 +66,14 @@ export class DiskLog extends ReadableLog implements RaftLog {
       {
         clock: options.clock,
         writer: this.#writer,
+        journal: parts.journal,
         acknowledged: parts.acknowledged,
         flushMode: options.flushMode,
         flushIntervalMs: options.flushIntervalMs
       },
       {
         written: done => this.#written(done),
+        journaled: done => this.#report(done),
         synced: index => this.#synced(index),
         short: shortage => this.#onShortage(shortage),
         failed: (operation, error) => this.fail(operation, error),
@@ -340,6 +344,12 @@ export class DiskLog extends ReadableLog implements RaftLog {
       this.units.add(index, unitOf(this.tail.entry(index)!))
       this.#indexed = index
     }
+    this.#report(done)
+  }
+
+  #report(done: WriteDone): void {
+    if (done.writeSeq <= this.#reportedSeq) return
+    this.#reportedSeq = done.writeSeq
     this.#listener?.written(done)
   }
 

@@ -1,5 +1,6 @@
 import type { LogIndex } from '../core/index.ts'
 import type { IndexFile } from './indexFile.ts'
+import type { Journal } from './journal.ts'
 import type { AcknowledgedMark } from './metadata/acknowledgedMark.ts'
 import type { ConfigurationFile } from './metadata/configurationFile.ts'
 import type { HardStateFile } from './metadata/hardState.ts'
@@ -28,6 +29,7 @@ export interface LogFiles {
   readonly units: IndexFile
   readonly configurations: ConfigurationFile
   readonly acknowledged: AcknowledgedMark
+  readonly journal: Journal
 }
 
 /** The result of recovery, from which the log is created. */
@@ -39,8 +41,8 @@ export interface LogParts extends LogFiles {
 
 /** Closes every file, even if closing another one fails. */
 export async function closeFiles(files: LogFiles): Promise<void> {
-  const { segments, units, hardState, configurations, acknowledged } = files
-  const others = [units, hardState, configurations, acknowledged]
+  const { segments, units, hardState, configurations, acknowledged, journal } = files
+  const others = [units, hardState, configurations, acknowledged, journal]
   const closing = [segments.closeAll(), ...others.map(file => file.close())]
   await Promise.all(closing.map(done => done.catch(() => {})))
 }

@@ -46,6 +46,10 @@ export class SegmentWriter {
     this.syncs = new Latency(clock)
   }
 
+  beginsSegment({ position }: Entry): boolean {
+    return position % this.#segments.segmentBytes === 0
+  }
+
   /** Returns whether a segment was begun since the last call. */
   takeRolled(): boolean {
     const rolled = this.#rolled

@@ -1,17 +1,23 @@
 import type { Clock, Timer } from '../../platform/index.ts'
 import { type Entry, EntryKind } from './entry.ts'
+import { JOURNAL_WRITE_BYTES_MAX, type Journal } from './journal.ts'
 import type { AcknowledgedMark } from './metadata/acknowledgedMark.ts'
 import type { SegmentWriter } from './segmentWriter.ts'
-import { isShortage, RETRY_SHORTAGE_MS } from './shortage.ts'
+import { ignoreShortage, isShortage, RETRY_SHORTAGE_MS } from './shortage.ts'
 import type { FlushMode, WriteDone } from './types.ts'
 
 /** Waiting entries are written together up to this size. */
 const WRITE_BYTES_MAX = 8 * 1024 * 1024
+/** Entries in the journal join the next write to the segments, or get their own after this time. */
+const JOURNALED_WAIT_MS = 10
+/** Waiting for a write that is faster than this costs less than a second write, ms. */
+const JOURNAL_FROM_WRITE_MS = 0.8
 
 interface WriteOperation {
   readonly kind: 'write'
   entries: readonly Entry[]
   readonly writeSeq: number
+  journal: 'none' | 'writing' | 'durable'
 }
 
 export interface TruncateOperation {
@@ -38,14 +44,17 @@ interface WriteExtent {
 export interface QueueOptions {
   readonly clock: Clock
   readonly writer: SegmentWriter
+  readonly journal: Journal
   readonly acknowledged: AcknowledgedMark
   readonly flushMode: FlushMode
   readonly flushIntervalMs: number
 }
 
 export interface QueueEvents {
-  /** Durable under the flush mode. */
+  /** The segments have these entries, durable under the flush mode. */
   written(done: WriteDone): void
+  /** These entries are durable, the last ones only in the journal. `written` follows. */
+  journaled(done: WriteDone): void
   synced(index: number): void
   /** A write waits because of this shortage; null once it is over. */
   short(shortage: Error | null): void
@@ -69,8 +78,11 @@ function beginsTerm({ entries }: WriteOperation): boolean {
 /**
  * Orders everything that is written to the segments: one write at a time, batching all queued
  * entries, with truncations in between (R-L5). With SYNC_FLUSH a write returns once it is on disk,
- * which takes one thread pool call instead of two. With ASYNC_FLUSH one fdatasync at a time runs
- * concurrently with the writes (R-D4) and covers those that had returned when it began.
+ * which takes one thread pool call instead of two; on a slow disk, small entries that arrive
+ * meanwhile go to the journal.
+ *
+ * With ASYNC_FLUSH one fdatasync at a time runs concurrently with the writes (R-D4) and
+ * covers those that had returned when it began.
  */
 export class StorageQueue {
   queuedBytes = 0
@@ -88,6 +100,7 @@ export class StorageQueue {
   #syncTimer: Timer | null = null
   #retry: { timer: Timer; wake: () => void } | null = null
   #hasShortage = false
+  #queuedTruncations = 0
   #drained: (() => void)[] = []
 
   constructor(options: QueueOptions, events: QueueEvents) {
@@ -97,7 +110,7 @@ export class StorageQueue {
 
   write(entries: readonly Entry[], writeSeq: number): void {
     for (const entry of entries) this.queuedBytes += entry.bytes.length
-    this.#queue.push({ kind: 'write', entries, writeSeq })
+    this.#queue.push({ kind: 'write', entries, writeSeq, journal: 'none' })
     this.#pump()
   }
 
@@ -111,6 +124,7 @@ export class StorageQueue {
       claim.term = operation.lastTerm
     }
     this.#queue.push(operation)
+    this.#queuedTruncations += 1
     this.#retry?.wake()
     this.#pump()
   }
@@ -128,11 +142,21 @@ export class StorageQueue {
     return this.#state === 'stopped'
   }
 
-  #pump(): void {
+  /** Begins the next operation. `isDue`: also a write whose entries are all in the journal. */
+  #pump(isDue = this.#drained.length > 0): void {
+    if (this.#state === 'writing') this.#writeToJournal()
     if (this.#state !== 'idle') return
     const head = this.#queue[0]
     if (head === undefined) {
       if (this.#syncing === null) this.#notifyDrained()
+      return
+    }
+    const last = this.#queue.at(-1)!
+    if (!isDue && last.kind === 'write' && last.journal !== 'none') {
+      this.#syncTimer ??= this.#o.clock.after(JOURNALED_WAIT_MS, () => {
+        this.#syncTimer = null
+        this.#pump(true)
+      })
       return
     }
     this.#state = head.kind === 'cut' ? 'cutting' : 'writing'
@@ -143,6 +167,55 @@ export class StorageQueue {
         if (this.#state !== 'stopped') this.#state = 'idle'
         this.#pump()
       })
+  }
+
+  /** Writes the entries that no write covers yet to the journal, if they all fit into a slot. */
+  #writeToJournal(): void {
+    const { journal, writer, flushMode } = this.#o
+    if (flushMode === 'async' || writer.writes.sustainedMs < JOURNAL_FROM_WRITE_MS) return
+    if (this.#queuedTruncations > 0 || !journal.hasFreeSlot) return
+    const operations: WriteOperation[] = []
+    let bytes = 0
+    for (const operation of this.#queue as WriteOperation[]) {
+      if (operation.journal !== 'none') continue
+      for (const entry of operation.entries) {
+        bytes += entry.bytes.length
+        // These need more than their own bytes on disk: the membership file, or a new segment.
+        const needsFile = entry.kind === EntryKind.configuration || writer.beginsSegment(entry)
+        if (needsFile || bytes > JOURNAL_WRITE_BYTES_MAX) return
+      }
+      operations.push(operation)
+    }
+    if (bytes === 0) return
+    for (const operation of operations) operation.journal = 'writing'
+    const entries = operations.flatMap(operation => operation.entries)
+    journal
+      .write(entries, bytes)
+      .then(() => {
+        for (const operation of operations) operation.journal = 'durable'
+        this.#reportJournaled()
+        this.#pump()
+      })
+      .catch(error => {
+        // After a shortage, the entries wait for the segments.
+        if (!isShortage(error)) this.#fail('write', error as Error)
+      })
+  }
+
+  /** Reports the entries in the journal that follow the segments' durable ones without a gap. */
+  #reportJournaled(): void {
+    if (this.#isStopped || this.#queuedTruncations > 0) return
+    const pending = this.#current.concat(this.#queue as WriteOperation[])
+    const gap = pending.findIndex(({ journal }) => journal !== 'durable')
+    const claim = this.#extentOf(gap === -1 ? pending : pending.slice(0, gap))
+    if (claim === null) return
+    try {
+      this.#o.acknowledged.raise(claim.lastIndex)
+    } catch (error) {
+      ignoreShortage(error)
+      return
+    }
+    this.#events.journaled(claim)
   }
 
   #takeWrites(): void {
@@ -169,6 +242,7 @@ export class StorageQueue {
     }
     this.#running = null
     this.#current = []
+    if (this.#queue.length > 0) this.#reportJournaled()
   }
 
   /** Syncs the current write before it counts. The periodic sync reports it afterwards. */
@@ -227,6 +301,7 @@ export class StorageQueue {
   }
 
   #onWriteCompleted(claim: WriteExtent): void {
+    this.#o.journal.release(claim.lastIndex)
     this.#events.written({ ...claim })
     if (this.#o.flushMode === 'async') {
       this.#unsynced = claim
@@ -273,6 +348,7 @@ export class StorageQueue {
     const wasTruncated = await this.#retryOnShortage(async () => {
       await this.#events.beforeTruncate(operation)
       await this.#o.acknowledged.lower(operation.fromIndex - 1)
+      await this.#o.journal.clear()
       await this.#o.writer.zeroFrom(operation.end, operation.positions)
     })
     if (wasTruncated === null) return
@@ -281,6 +357,7 @@ export class StorageQueue {
     this.#unsynced = null
     this.#o.writer.endsAt(operation.end)
     this.#queue.shift()
+    this.#queuedTruncations -= 1
     // Later truncations in the queue have already removed more.
     let lowest = operation
     for (const later of this.#queue) {
@@ -338,7 +415,9 @@ export class StorageQueue {
       !this.#hasShortage &&
       (this.#state !== 'idle' || this.#queue.length > 0 || this.#syncing !== null)
     ) {
-      await new Promise<void>(resolve => this.#drained.push(resolve))
+      const drained = new Promise<void>(resolve => this.#drained.push(resolve))
+      this.#pump()
+      await drained
     }
   }
 

@@ -643,7 +643,9 @@ function isSegment(path: string): boolean {
 
 /** The log with its index, consume queues, key index. */
 function isRotten(path: string): boolean {
-  return /\/raft\/(data|index)\/|\/raft\/acknowledged$|\/consumequeue\/|\/index\//.test(path)
+  return /\/raft\/(data|index)\/|\/raft\/(acknowledged|journal)$|\/consumequeue\/|\/index\//.test(
+    path
+  )
 }
 
 /** One of the two files of the hard state: without both a node cannot start, as intended. */

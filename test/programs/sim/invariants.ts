@@ -1,3 +1,4 @@
+import { dirname } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { getStoreTimestamp } from '../../../src/protocol/index.ts'
 import {
@@ -9,6 +10,8 @@ import {
   type RaftStatus,
   type StateMachine
 } from '../../../src/raft/index.ts'
+import { putUint64 } from '../../../src/raft/log/entry.ts'
+import { JOURNAL_NAME } from '../../../src/raft/log/journal.ts'
 import type { Store } from '../../../src/store/index.ts'
 import type { Archive } from './archive.ts'
 import type { Machine } from './machine.ts'
@@ -156,7 +159,15 @@ export class Checker {
     const { position, crc, bytes } = this.#committed[index - 1]!
     const at = position % segmentBytes
     const path = `${logDirectory}/${String(position - at).padStart(20, '0')}`
-    return disk.crcAt(path, at, bytes, durable) === crc
+    if (disk.crcAt(path, at, bytes, durable) === crc) return true
+    const journal = `${dirname(logDirectory)}/${JOURNAL_NAME}`
+    if (!disk.exists(journal)) return false
+    const slots = disk.contents(journal)
+    const indexField = Buffer.alloc(8)
+    putUint64(indexField, index, 0)
+    for (let from = 8; from >= 8; from = slots.indexOf(indexField, from + 1))
+      if (disk.crcAt(journal, from - 8, bytes, durable) === crc) return true
+    return false
   }
 
   /** Another entry is committed where one was lost: the old entry and all after it are void. */

@@ -51,6 +51,11 @@ function one(
   return { id, bug, by, edits: [{ file, from, to }], ...more }
 }
 
+/** Returns a bug of overlapping writes. `file` is below raft/log. */
+function journal(id: string, bug: string, file: string, from: string, to: string): Mutant {
+  return one(id, bug, 'test', `raft/log/${file}`, from, to, { test: 'raft/log/journal.test.js' })
+}
+
 /** Returns a bug for the order checker. */
 function keyOrder(id: string, bug: string, file: string, from: string, to: string): Mutant {
   return one(id, bug, 'test', file, from, to, { test: 'programs/sim/keyOrder.test.js' })
@@ -972,6 +977,34 @@ export const MUTANTS: readonly Mutant[] = [
     'await this.#o.acknowledged.lower(operation.fromIndex - 1);',
     '',
     { test: 'raft/log/crash.test.js' }
+  ),
+  journal(
+    'J1',
+    'a start ignores the journal',
+    'recovery/scanner.js',
+    'journaled.get(this.nextIndex)',
+    'undefined'
+  ),
+  journal(
+    'J2',
+    'an entry in the journal is acknowledged before those ahead of it',
+    'storageQueue.js',
+    'gap === -1 ? pending : pending.slice(0, gap)',
+    "pending.filter(({ journal }) => journal === 'durable')"
+  ),
+  journal(
+    'J3',
+    'a slot is used again before the segments have its entries',
+    'journal.js',
+    ' && lastIndex <= this.#releasedIndex',
+    ''
+  ),
+  journal(
+    'J4',
+    'truncated entries stay in the journal',
+    'storageQueue.js',
+    'await this.#o.journal.clear();',
+    ''
   ),
   one(
     'S10',

@@ -18,6 +18,7 @@ import {
   sealEntry,
   type WriteDone
 } from '../../../src/raft/log/index.ts'
+import { JOURNAL_NAME } from '../../../src/raft/log/journal.ts'
 import { AcknowledgedMark } from '../../../src/raft/log/metadata/acknowledgedMark.ts'
 import { fileName } from '../../../src/raft/log/names.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
@@ -27,6 +28,7 @@ import type { MemoryDisk } from '../../helpers/memoryDisk.ts'
 export const DIRECTORY = '/store/dledger-n0'
 export const DATA = `${DIRECTORY}/data`
 export const INDEX = `${DIRECTORY}/index`
+export const JOURNAL = `${DIRECTORY}/${JOURNAL_NAME}`
 export const HARD_STATE = `${DIRECTORY}/hardstate`
 export const SEGMENT_BYTES = 8192
 const TICKS_MAX = 200_000

@@ -4,7 +4,7 @@ import type { Entry } from '../../../src/raft/log/index.ts'
 import { MemoryDisk } from '../../helpers/memoryDisk.ts'
 import { NO_ITEMS } from '../../helpers/patterns.ts'
 import { RecordingLogger } from '../../helpers/recordingLogger.ts'
-import { DATA, isClearBehind, location, notReported, Process, readAll } from './harness.ts'
+import { DATA, isClearBehind, JOURNAL, location, notReported, Process, readAll } from './harness.ts'
 
 /** Space for many old entries after the new ones. */
 const ROUND_BYTES = 65_536
@@ -64,6 +64,7 @@ t.test('a last entry that is lost is missed in a segment with old entries too', 
     const { path, at } = location(made.at(-1)!.position, ROUND_BYTES)
     if (damage === 'block') disk.overwrite(path, at, Buffer.alloc(80))
     else disk.corrupt(path, at + (damage === 'header' ? 12 : 300))
+    disk.delete(JOURNAL)
     // After a power loss the mark may be an older one.
     await notReported(disk, made.length - 1)
     disk.powerLoss('keep')

@@ -56,6 +56,8 @@ class Rig {
         await this.#begin('cut')
         this.cached.splice(end)
       },
+      // journal.test.ts has writes that overlap.
+      writes: { sustainedMs: 0 },
       takeRolled: () => false,
       endsAt() {}
     }
@@ -63,7 +65,9 @@ class Rig {
       raise: (index: number) => (this.#mark = Math.max(this.#mark, index)),
       lower: async (index: number) => (this.#mark = Math.min(this.#mark, index))
     }
-    const options = { clock: this.clock, writer, acknowledged, flushMode, flushIntervalMs: 50 }
+    const journal = { release() {}, clear: async () => {} }
+    const { clock } = this
+    const options = { clock, writer, journal, acknowledged, flushMode, flushIntervalMs: 50 }
     this.queue = new StorageQueue(options as unknown as QueueOptions, {
       written: ({ writeSeq, lastIndex, term }) => {
         const last = this.entries[lastIndex - 1]
@@ -84,6 +88,7 @@ class Rig {
         this.isShort = shortage !== null
       },
       failed: operation => void this.failures.push(operation),
+      journaled() {},
       progressed() {},
       beforeWrite: () => null,
       beforeTruncate: async () => {}

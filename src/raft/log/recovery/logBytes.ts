@@ -44,6 +44,11 @@ export class LogBytes {
     return this.#window.subarray(at, Math.min(at + needed, this.#length))
   }
 
+  /** Clears the window, after a write. */
+  clear(): void {
+    this.#length = 0
+  }
+
   /** Returns the bytes if the window holds all of them, else null. */
   peek(position: number, length: number): Buffer | null {
     const at = position - this.#from

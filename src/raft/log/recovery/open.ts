@@ -8,6 +8,7 @@ import {
 } from '../entry.ts'
 import { UnusableLogError } from '../errors.ts'
 import { IndexFile } from '../indexFile.ts'
+import { Journal } from '../journal.ts'
 import type { LogFiles } from '../logParts.ts'
 import { AcknowledgedMark } from '../metadata/acknowledgedMark.ts'
 import { ConfigurationFile } from '../metadata/configurationFile.ts'
@@ -80,7 +81,10 @@ export async function openLog(options: LogOptions): Promise<RaftLog> {
     const fresh = hardState.state === null
     const acknowledged = await AcknowledgedMark.open(options.disk, options.directory, fresh)
     opened.push(acknowledged, { close: () => segments.closeAll() })
-    return await recover(options, { hardState, segments, units, configurations, acknowledged })
+    const journal = await Journal.open(options.disk, options.directory)
+    opened.push(journal)
+    const files = { hardState, segments, units, configurations, acknowledged, journal }
+    return await recover(options, files)
   } catch (error) {
     for (const file of opened) await file.close().catch(() => {})
     throw error
@@ -88,7 +92,7 @@ export async function openLog(options: LogOptions): Promise<RaftLog> {
 }
 
 async function recover(options: LogOptions, files: LogFiles): Promise<RaftLog> {
-  const { hardState, segments, units, configurations, acknowledged } = files
+  const { hardState, segments, units, configurations, acknowledged, journal } = files
   const startedMs = options.clock.monotonicMs()
   const fresh = hardState.state === null
   const fileIdentity = await options.disk.identity(joinPath(options.directory, HARD_STATE_NAME))
@@ -110,6 +114,7 @@ async function recover(options: LogOptions, files: LogFiles): Promise<RaftLog> {
   const scanner = new Scanner({
     segments,
     index: units,
+    journaled: fresh ? new Map() : journal.found,
     start,
     watermark: state.watermark,
     powerLoss,
@@ -127,7 +132,8 @@ async function recover(options: LogOptions, files: LogFiles): Promise<RaftLog> {
 
   const lastIndex = scanner.nextIndex - 1
   const remains = state.clean ? null : await findLeftovers(segments, scanner.end, powerLoss)
-  const leftovers = remains?.found === true
+  const isJournalAhead = [...journal.found.keys()].some(index => index > lastIndex)
+  const leftovers = remains !== null && (remains.found || journal.isTorn || isJournalAhead)
   const { droppedUnknown } = scanner
   const torn = leftovers || droppedUnknown
   // The configuration file is written and synced before the first entry.
@@ -173,6 +179,7 @@ async function recover(options: LogOptions, files: LogFiles): Promise<RaftLog> {
   })
   // Only now, because the hard state has recorded the conclusion drawn from the mark.
   await acknowledged.set(lastIndex)
+  await journal.clear()
   if (state.install !== '') await removeCopy(options.disk, options.directory)
   const recovery: Recovery = {
     fresh,

@@ -3,6 +3,7 @@ import {
   BLANK_HEADER_BYTES,
   BLANK_MAGIC,
   ENTRY_HEADER_BYTES,
+  type Entry,
   entryBodyCrc,
   entryHeaderCrc,
   entryIndex,
@@ -21,6 +22,7 @@ import { UnusableLogError } from '../errors.ts'
 import { estimatedUnit, getUnit, type IndexFile, UNIT_BYTES, type Unit } from '../indexFile.ts'
 import type { StoredConfiguration } from '../metadata/configurationFile.ts'
 import type { Segments } from '../segments.ts'
+import { isShortage } from '../shortage.ts'
 import type { Fault } from '../types.ts'
 import { estimateRuns, findSuccessor } from './estimates.ts'
 import { LogBytes } from './logBytes.ts'
@@ -42,6 +44,8 @@ export interface ScannedEntry extends EntryLocation {
 export interface ScanOptions {
   readonly segments: Segments
   readonly index: IndexFile
+  /** The journal's entries by index. The scan removes those that it restores. */
+  readonly journaled: Map<number, Entry>
   /** The entry before the log's first one. */
   readonly start: ScannedEntry
   readonly watermark: number
@@ -151,6 +155,7 @@ export class Scanner {
     while (this.nextIndex < untilIndex) {
       if (this.#acceptBuffered()) continue
       const record = await this.#record()
+      if (record.kind !== 'good' && (await this.#restoreFromJournal())) continue
       const unit = await this.#unitAt(this.nextIndex)
       if (
         record.kind === 'good' &&
@@ -208,6 +213,30 @@ export class Scanner {
     const segment = segments.at(this.end)
     if (segment !== null) segment.lastTimeMs = timeMs
     this.#accept({ index: this.nextIndex, term, position: this.end, sizeBytes, headerCrc, timeMs })
+    return true
+  }
+
+  /** Writes the next entry into its segment if the journal has it (R-D18), and returns true. */
+  async #restoreFromJournal(): Promise<boolean> {
+    const { journaled, segments, watermark } = this.#o
+    const entry = journaled.get(this.nextIndex)
+    const segment = segments.at(this.end)
+    if (entry === undefined || segment === null || entry.index <= watermark) return false
+    if (entry.position !== this.end || entryPrevCrc(entry.bytes) !== this.#prevCrc) return false
+    const at = entry.position - segment.firstPosition
+    const file = await segments.acquire(segment)
+    try {
+      await file.writeDurably([entry.bytes], at)
+    } catch (error) {
+      // The node starts without it, and recovers (R-D6).
+      if (isShortage(error)) return false
+      throw error
+    } finally {
+      segments.release(segment)
+    }
+    segment.preparedBytes = Math.max(segment.preparedBytes, at + entry.bytes.length)
+    journaled.delete(entry.index)
+    this.bytes.clear()
     return true
   }
 
