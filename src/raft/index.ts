@@ -47,6 +47,7 @@ export {
 } from './log/recovery/inspect.ts'
 export type { LostEntries, LostRange } from './log/repair/lostEntries.ts'
 export type { Fault } from './log/types.ts'
+export { ENTRY_BYTES_ENOUGH } from './node/deferredAppends.ts'
 export { isSameOrigin, makeNewGroup, type NewGroup } from './node/newGroup.ts'
 export { copyNewLog, type DatedProposal, writeNewLog } from './node/newLog.ts'
 export { openRaft } from './node/open.ts'

@@ -61,8 +61,6 @@ export interface ProposalSource {
    * node. `atOnce`: do not linger for a larger entry.
    */
   take(atOnce?: boolean): Proposal | null
-  /** Whether writes are so rare that latency matters more than CPU time (R-R3). Default false. */
-  readonly isLightLoad?: boolean
 }
 
 /**
@@ -306,11 +304,8 @@ export interface GroupAdmin {
 export interface RaftNode extends GroupAdmin {
   /** Listens, connects to the peers and starts the timers. Rejects if the port is not available. */
   start(): Promise<void>
-  /**
-   * Signals that proposals are waiting; `enough` if they are too many to wait for pending commits.
-   * Cheap enough to call for each message.
-   */
-  wake(enough: boolean): void
+  /** Signals that proposals are waiting. Cheap enough to call for each message. */
+  wake(): void
   status(): RaftStatus
   /** Whether this node is the leader and accepts proposals; same as `status().ready` but cheap. */
   readonly ready: boolean

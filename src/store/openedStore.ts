@@ -119,7 +119,7 @@ export class OpenedStore implements StateMachine {
         storeClock: this.storeClock,
         events,
         waiterFailed: error => logger.error('LMQ2021: Could not respond to a send', { error }),
-        wake: enough => this.node.wake(enough),
+        wake: () => this.node.wake(),
         leaderId,
         gate: parts.gate,
         validationRejection: freesSpace => this.validationRejection(freesSpace)

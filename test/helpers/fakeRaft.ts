@@ -276,7 +276,7 @@ export class FakeNode implements RaftNode {
   }
 
   commit(upTo = Number.MAX_SAFE_INTEGER): void {
-    if (this.ready) this.propose()
+    if (this.ready) this.propose(true)
     const last = this.log.entries[Math.min(upTo, this.log.entries.length) - 1]
     if (last === undefined || last.index < this.log.commitIndex) return
     this.log.commitIndex = last.index

@@ -304,12 +304,12 @@ t.test('an entry is filled to its last byte, and no further', async t => {
   await store.stop()
 })
 
-t.test('the node is woken for a new entry, and again once that has 64 KiB', async t => {
+t.test('the node is woken once for a new entry', async t => {
   const { store, node } = await leader(1024 ** 3, 64 * 1024)
   const wakes = t.capture(node, 'wake')
-  for (const [bytes, ...expected] of [[65_000, false], [436], [100, true], [100]] as const) {
-    store.append(ofSize(bytes), new Waiter())
-    t.strictSame(wakes.args().flat(), expected)
+  for (const calls of [1, 0, 0]) {
+    store.append(ofSize(30_000), new Waiter())
+    t.equal(wakes().length, calls)
   }
   node.commit()
   await store.stop()

@@ -2,8 +2,6 @@ import type { Clock } from '../../platform/index.ts'
 
 /** Catch-up reads slow down when commits take longer than this. */
 const SLOW_COMMIT_MS = 20
-/** The next entry may wait for the previous one's commit if commits take at most this long. */
-const QUICK_COMMIT_MS = 5
 const SMOOTHING = 0.05
 
 /** Measures the time from append to commit of the leader's own entries. */
@@ -22,10 +20,6 @@ export class CommitLatencyTracker {
 
   get slow(): boolean {
     return this.#smoothedMs > SLOW_COMMIT_MS
-  }
-
-  get quick(): boolean {
-    return this.#smoothedMs < QUICK_COMMIT_MS
   }
 
   appended(index: number): void {

@@ -5,8 +5,8 @@ import type { AppendMessage } from '../core/index.ts'
 const WAIT_MS = 20
 /** Time without a commit after which the other followers get their entries too, ms. */
 const HEDGE_MS = 4
-/** Size above which the fixed cost of an append is negligible. */
-const ENOUGH_BYTES = 64 * 1024
+/** Size above which the fixed cost of an entry or an append is negligible. */
+export const ENTRY_BYTES_ENOUGH = 64 * 1024
 const EXPEDITE_MS = 1_000
 
 interface Deferred {
@@ -26,6 +26,8 @@ export class DeferredAppends {
   readonly #waiting = new Map<string, Deferred>()
   /** The voters outside the last commit's majority. */
   #unneeded: readonly string[] = []
+  /** Monotonic time at which each follower was last sent entries, ms. */
+  readonly #sentMs = new Map<string, number>()
   /** Last entry that was deferred. */
   #lastIndex = 0
   /** Monotonic time by which a commit is expected, ms; infinite if none is outstanding. */
@@ -51,9 +53,14 @@ export class DeferredAppends {
     const merged = earlier === undefined ? message : merge(earlier.message, message)
     const nowMs = this.#clock.monotonicMs()
     const sinceMs = earlier?.sinceMs ?? nowMs
-    const mayWait = isNotice || (message.count > 0 && this.#unneeded.includes(to))
+    // An unneeded voter still gets an entry at once now and then, so that the faster one is found.
+    const mayWait =
+      isNotice ||
+      (message.count > 0 &&
+        this.#unneeded.includes(to) &&
+        nowMs - (this.#sentMs.get(to) ?? Number.NEGATIVE_INFINITY) < WAIT_MS)
     this.#waiting.set(to, { message: merged, sinceMs })
-    if (!mayWait || merged.payloadBytes >= ENOUGH_BYTES || nowMs < this.#expediteUntilMs) {
+    if (!mayWait || merged.payloadBytes >= ENTRY_BYTES_ENOUGH || nowMs < this.#expediteUntilMs) {
       this.release(to)
       return
     }
@@ -67,7 +74,8 @@ export class DeferredAppends {
   /** Records a commit, and the voters that it did not need. */
   committed(index: number, unneeded: readonly string[]): void {
     this.#unneeded = unneeded
-    if (index >= this.#lastIndex) this.#hedgeMs = Number.POSITIVE_INFINITY
+    this.#hedgeMs =
+      index >= this.#lastIndex ? Number.POSITIVE_INFINITY : this.#clock.monotonicMs() + HEDGE_MS
   }
 
   /** Sends the append that waits for a follower, if any. */
@@ -75,6 +83,7 @@ export class DeferredAppends {
     const deferred = this.#waiting.get(to)
     if (deferred === undefined) return
     this.#waiting.delete(to)
+    if (deferred.message.count > 0) this.#sentMs.set(to, this.#clock.monotonicMs())
     this.#send(to, deferred.message)
   }
 
@@ -123,7 +132,7 @@ function continues(next: AppendMessage, first: AppendMessage): boolean {
     next.term === first.term &&
     next.streamSeq === first.streamSeq + 1 &&
     next.prevIndex === first.prevIndex + first.count &&
-    (first.count === 0 || next.payloadBytes < ENOUGH_BYTES)
+    (first.count === 0 || next.payloadBytes < ENTRY_BYTES_ENOUGH)
   )
 }
 

@@ -12,7 +12,6 @@ import {
   WireRejectCode
 } from '../wire/index.ts'
 import { Applier } from './applier.ts'
-import { hasQueueSpace } from './batching.ts'
 import { CatchUp } from './catchUp.ts'
 import { EntryClock } from './clocks/entryClock.ts'
 import { Ticker } from './clocks/ticker.ts'
@@ -156,7 +155,7 @@ export class Driver {
         this.push({ kind: 'contact', peer })
       if (core.mayHandOverIn(count)) this.flushProposals()
       // Followers need not wait for this node's slow disk.
-      else if (core.ready && hasQueueSpace(log, core)) this.proposer.resume()
+      else if (core.ready && this.#effects.hasQueueSpace()) this.proposer.resume()
       this.deliver({ kind: 'tick', count })
     })
     this.watch = new DiskWatch(
@@ -207,9 +206,8 @@ export class Driver {
     this.run()
   }
 
-  wake(enough: boolean): void {
-    if (enough) this.proposer.hasEnough = true
-    this.proposer.wake(this.core.ready && this.#effects.mayPropose())
+  wake(): void {
+    this.proposer.wake(this.core.ready && this.#effects.hasQueueSpace())
   }
 
   get elections(): number {

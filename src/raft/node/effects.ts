@@ -4,7 +4,6 @@ import type { Entry, RaftLog } from '../log/index.ts'
 import type { RaftOptions } from '../types.ts'
 import type { HandshakeRejection } from '../wire/index.ts'
 import type { Applier } from './applier.ts'
-import { mayPropose } from './batching.ts'
 import type { CatchUp } from './catchUp.ts'
 import type { EntryClock } from './clocks/entryClock.ts'
 import type { CommitLatencyTracker } from './commitWatch.ts'
@@ -16,6 +15,10 @@ import { serveRepair } from './repairs.ts'
 import type { Snapshots } from './snapshots/snapshots.ts'
 import { connectPeers } from './transport/peers.ts'
 import type { Transport } from './transport/transport.ts'
+
+/** Limits for the entries in memory by which the followers may be ahead of the leader's disk. */
+const QUEUED_BYTES_MAX = 32 * 1024 * 1024
+const QUEUED_ENTRIES_MAX = 16_384
 
 /** The parts of a node that effects act on. */
 export interface EffectParts {
@@ -54,8 +57,6 @@ export class Effects {
   rejection: HandshakeRejection | null = null
   readonly #parts: EffectParts
   readonly #logger: Logger
-  /** Sequence numbers of the appends and truncations in flight to the disk, ascending. */
-  readonly #writes: number[] = []
 
   constructor(parts: EffectParts) {
     this.#parts = parts
@@ -69,19 +70,16 @@ export class Effects {
         this.#saveHardState(effect)
         return
       case 'appendOwn':
-        this.#writes.push(effect.writeSeq)
         this.#parts.proposer.append(effect, effect.writeSeq)
         this.#parts.commits.appended(effect.index)
         return
       case 'appendReceived': {
         const entries = sliceOf(received, effect.firstIndex, effect.lastIndex)
-        this.#writes.push(effect.writeSeq)
         this.#parts.log.append(entries, effect.writeSeq)
         this.#parts.entryClock.received(entries.at(-1)!.timeMs)
         return
       }
       case 'cut':
-        this.#writes.push(effect.writeSeq)
         this.#parts.log.truncate(effect.fromIndex, effect.writeSeq, effect.forgets, effect)
         return
       case 'rewrite':
@@ -98,16 +96,10 @@ export class Effects {
       case 'committed':
         this.#parts.log.commitTo(effect.index)
         this.#parts.commits.committed(effect.index)
-        this.#parts.outgoing.deferred.committed(
-          effect.index,
-          // A slow commit would only begin later.
-          this.#parts.commits.quick && !this.#parts.proposer.isLightLoad
-            ? this.#parts.core.votersBehindCommit()
-            : []
-        )
+        this.#parts.outgoing.deferred.committed(effect.index, this.#parts.core.votersBehindCommit())
         this.#parts.applier.commitTo(effect.index)
         this.#parts.snapshots.committed(effect.index)
-        if (this.#parts.proposer.hasPendingProposal || this.mayPropose())
+        if (this.#parts.proposer.hasPendingProposal || this.hasQueueSpace())
           this.#parts.proposer.resume()
         this.#parts.host.committed(effect.index)
         return
@@ -255,15 +247,17 @@ export class Effects {
     if (ready) this.#parts.proposer.resume()
   }
 
-  mayPropose(): boolean {
-    const { core, log, proposer, commits } = this.#parts
-    return mayPropose(core, log, this.#writes.length, proposer, commits)
+  /** Returns whether the leader may append more although its disk is behind. */
+  hasQueueSpace(): boolean {
+    const { log, core } = this.#parts
+    return (
+      log.queuedBytes < QUEUED_BYTES_MAX && core.lastIndex - core.durableIndex < QUEUED_ENTRIES_MAX
+    )
   }
 
   /** The log has completed all appends and truncations up to `writeSeq`. */
   written(writeSeq: number): void {
-    while (this.#writes.length > 0 && this.#writes[0]! <= writeSeq) this.#writes.shift()
-    if (this.mayPropose()) this.#parts.proposer.resume()
+    if (this.hasQueueSpace()) this.#parts.proposer.resume()
     this.#parts.push({ kind: 'storageDone', writeSeq })
     this.#parts.run()
   }

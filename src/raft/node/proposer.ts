@@ -35,8 +35,8 @@ export interface ProposalDescriptor {
 }
 
 /**
- * Turns the leader's proposals into entries. They are taken at the end of the event loop tick if
- * few writes are pending, otherwise when one returns, so batches grow with load.
+ * Turns the leader's proposals into entries. They are taken at the end of the event loop tick, so
+ * batches grow with load.
  */
 export class Proposer {
   readonly #source: ProposalSource
@@ -47,8 +47,6 @@ export class Proposer {
   readonly #pullNow: () => void
   /** Whether the source may have proposals. */
   #woken = false
-  /** Whether these are worth an entry of their own. */
-  hasEnough = false
   #tickEndScheduled = false
   #due = false
   /** Whether the source must return its proposals without lingering. */
@@ -77,13 +75,10 @@ export class Proposer {
     this.#pullNow = pullNow
   }
 
-  /**
-   * Records that a proposal is waiting. If `idle`, few writes are pending, and it is offered at the
-   * end of this tick.
-   */
-  wake(idle: boolean): void {
+  /** Records that a proposal is waiting. If `mayPropose`, it is offered at the end of this tick. */
+  wake(mayPropose: boolean): void {
     this.#woken = true
-    if (!idle || this.#tickEndScheduled) return
+    if (!mayPropose || this.#tickEndScheduled) return
     this.#tickEndScheduled = true
     this.#clock.atTickEnd(this.#onTickEnd)
   }
@@ -112,11 +107,6 @@ export class Proposer {
     this.#skipsLinger = true
   }
 
-  /** See `ProposalSource`. */
-  get isLightLoad(): boolean {
-    return this.#source.isLightLoad === true
-  }
-
   /** Whether a rejected proposal waits for space. */
   get hasPendingProposal(): boolean {
     return this.#pending !== null
@@ -129,7 +119,6 @@ export class Proposer {
     if (proposal === null) {
       this.#due = false
       this.#woken = false
-      this.hasEnough = false
       return null
     }
     const sizeBytes = proposal.bytes.length

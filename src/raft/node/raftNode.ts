@@ -158,8 +158,8 @@ export class Node implements RaftNode {
     if (this.#phase === 'running') this.#driver.connectPeers()
   }
 
-  wake(enough: boolean): void {
-    this.#driver.wake(enough)
+  wake(): void {
+    this.#driver.wake()
   }
 
   get ready(): boolean {

@@ -22,8 +22,8 @@ export interface AppendWaiter {
   storedLate?(): void
   /** Stored in the same entry, so that `Store.findSend` finds the send on every member. */
   readonly sendId?: SendId | null
-  /** How long the send may wait for others to share its entry, ms; by default 0. */
-  readonly lingerMs?: number
+  /** Time since its producer's last response, ms. Default 0: it will send again at once. */
+  readonly thinkTimeMs?: number
 }
 
 /** Receives one outcome for several messages in one entry, with the position of each. */

@@ -39,7 +39,7 @@ import {
 } from './batch.ts'
 import { CommitTimeout, TIMEOUT_CHECK_MS } from './commitTimeout.ts'
 import { failureOf } from './failures.ts'
-import { Linger } from './linger.ts'
+import { Linger, RETURN_MS } from './linger.ts'
 import { messageRejection, topicRejection } from './messageChecks.ts'
 import { MessageWriter } from './messageWriter.ts'
 import { PendingBatches } from './pendingBatches.ts'
@@ -49,8 +49,6 @@ import { TopicCursors } from './topicCursors.ts'
 
 const NO_COMMANDS: readonly never[] = []
 const NO_OFFSETS = new Uint8Array(0)
-/** Batch size above which the fixed cost of an entry is negligible. */
-const ENOUGH_BYTES = 64 * 1024
 /**
  * Commands have a limit of their own, so that offsets and admin commands continue while sends are
  * rejected.
@@ -79,6 +77,7 @@ export class Appender implements ProposalSource {
   #proposed: Epoch | null = null
   #stopped = false
   #pendingSends = 0
+  #promptSends = 0
   #pendingBytes = 0
   #pendingCommands = 0
   readonly #timer: Timer
@@ -99,7 +98,7 @@ export class Appender implements ProposalSource {
     const capacityBytes = entryBytesMax - ENTRY_HEADER_BYTES - TRAILER_LENGTH_BYTES
     this.#appendBytesMax = Math.min(APPEND_BYTES_MAX, capacityBytes)
     this.#cursors = new TopicCursors(host.clock)
-    this.#linger = new Linger(host.clock, () => host.wake(false))
+    this.#linger = new Linger(host.clock, () => host.wake())
     this.#timer = host.clock.every(TIMEOUT_CHECK_MS, () => this.#checkTimeouts())
   }
 
@@ -284,15 +283,11 @@ export class Appender implements ProposalSource {
     for (const each of before) batch.addCommand(each, null)
     batch.addCommand(command, waiter)
     this.#host.events.meter?.charge(payer, batch.takeUncharged())
-    this.#linger.spacing.joined(0)
     batch.bytesHeld += bytes
     this.#pendingBytes += bytes
     this.#pendingCommands += 1 + before.length
+    this.#linger.changed()
     return null
-  }
-
-  get isLightLoad(): boolean {
-    return !this.#linger.spacing.isBusy
   }
 
   take(atOnce = false): Proposal | null {
@@ -300,10 +295,12 @@ export class Appender implements ProposalSource {
     if (!this.#pending.hasClosed) {
       const open = this.#open
       if (open === null) return null
-      if (!atOnce && open.bytesHeld < ENOUGH_BYTES && this.#linger.holds(open.waiting)) return null
+      if (!atOnce && !this.#stopped && this.#linger.holds(open, this.#pending.inFlight)) return null
       this.#closeOpen()
     }
-    return this.#pending.take()
+    const batch = this.#pending.take()!
+    batch.takenMs = this.#linger.taken()
+    return batch
   }
 
   /**
@@ -323,7 +320,7 @@ export class Appender implements ProposalSource {
       this.#host.counters.latency(latencyMs, batch.waiting)
     }
     this.timeout.committed(batch)
-    this.#linger.responding(this.#pendingSends)
+    this.#linger.responding(batch.takenMs, this.#pendingSends, this.#promptSends)
     this.#release(batch)
     this.#releaseBytes(batch)
     notifySafely(this.#host, () => batch.stored())
@@ -362,7 +359,7 @@ export class Appender implements ProposalSource {
   /** Rejects new writes. Accepted ones continue. */
   rejectAll(): void {
     this.#stopped = true
-    this.#linger.end()
+    this.#linger.changed()
   }
 
   failAll(reason: AppendFailure): void {
@@ -382,7 +379,7 @@ export class Appender implements ProposalSource {
   }
 
   close(): void {
-    this.#linger.end()
+    this.#linger.stop()
     this.#timer.cancel()
     this.failAll('notLeader')
   }
@@ -470,17 +467,19 @@ export class Appender implements ProposalSource {
     batch.openedMs = this.#host.clock.monotonicMs()
     batch.openedCheck = this.timeout.checks
     this.#open = batch
-    this.#host.wake(false)
+    this.#host.wake()
   }
 
-  #accepted(batch: MessageBatch, bytes: number, { lingerMs }: AppendWaiter): void {
+  #accepted(batch: MessageBatch, bytes: number, { thinkTimeMs = 0 }: AppendWaiter): void {
     this.#light?.accepted(batch.lightQueues)
-    const before = batch.bytesHeld
     batch.bytesHeld += bytes
-    if (before < ENOUGH_BYTES && batch.bytesHeld >= ENOUGH_BYTES) this.#host.wake(true)
     this.#pendingBytes += bytes
     this.#pendingSends += 1
-    this.#linger.joined(batch.waiting, lingerMs)
+    if (thinkTimeMs <= RETURN_MS) {
+      batch.promptSends += 1
+      this.#promptSends += 1
+    }
+    this.#linger.changed()
     if (batch.isFull(this.#slab)) this.#closeOpen()
   }
 
@@ -488,13 +487,14 @@ export class Appender implements ProposalSource {
     const batch = this.#open
     if (batch === null) return
     this.#open = null
-    this.#linger.spacing.closed()
     batch.close(this.#slab)
     this.#pending.close(batch)
   }
 
   #release(batch: MessageBatch | CommandBatch): void {
     this.#pendingSends -= batch.waiting
+    this.#promptSends -= batch.promptSends
+    batch.promptSends = 0
     this.#pendingCommands -= batch.commandWaiters.length
   }
 
@@ -523,7 +523,7 @@ export class Appender implements ProposalSource {
    * Fails waiters that timed out. The batch stays pending, because the entry may still be applied.
    */
   #checkTimeouts(): void {
-    if (this.#host.gate.hasReopened()) this.#host.wake(true)
+    if (this.#host.gate.hasReopened()) this.#host.wake()
     const nowMs = this.#host.clock.monotonicMs()
     this.timeout.checks += 1
     const ageMs = (batch: MessageBatch | CommandBatch): number => this.timeout.ageMs(batch, nowMs)

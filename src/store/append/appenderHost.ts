@@ -28,7 +28,7 @@ export interface AppenderHost {
   /** Reports a waiter that threw. */
   waiterFailed(error: unknown): void
   /** Signals that proposals are waiting; see `RaftNode.wake`. */
-  wake(enough: boolean): void
+  wake(): void
   leaderId(): string | null
   readonly gate: WriteGate
   /**

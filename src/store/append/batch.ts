@@ -72,6 +72,10 @@ abstract class PendingEntry {
   term = 0
   /** Monotonic ms. */
   openedMs = 0
+  /** Monotonic time at which the Raft node took it, ms. */
+  takenMs = 0
+  /** Sends that followed a response within `RETURN_MS`, as those of a waiting thread do. */
+  promptSends = 0
   /** Number of timeout checks that the appender had run at `openedMs`. */
   openedCheck = 0
   /** Waiters that have not been notified. */

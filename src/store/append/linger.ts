@@ -1,108 +1,98 @@
 import type { Clock, Timer } from '../../platform/index.ts'
-import { EntrySpacing } from './entrySpacing.ts'
+import { ENTRY_BYTES_ENOUGH } from '../../raft/index.ts'
 
-/** Below this number of senders a batch never waits: an extra entry costs less than the delay. */
-const SENDERS_MIN = 8
-const WAIT_MS = 1
-/** The same for a batch that has only commands. Many senders take longer to return. */
-const COMMANDS_SENDERS_MIN = 32
-const COMMANDS_WAIT_MS = 10
-/** After commands have waited in vain, none waits that long for this time, ms. */
-const COMMANDS_BACKOFF_MS = 1_000
+/** Time that an entry of any size takes on the leader's thread, ms. */
+const ENTRY_COST_MS = 0.4
+/** Time within which a waiting thread follows a response with its next send, ms. */
+export const RETURN_MS = 1
+const SMOOTHING = 0.1
 
 /**
- * Lets a batch linger briefly, because senders that have just received a response usually send
- * again immediately and should share an entry: an entry costs three nodes and their disks the same
- * however small it is. With 32 and 64 sends in flight, throughput is 1.25 and 1.15 times as high,
- * at three quarters of the CPU.
- *
- * Commands, such as those of a pop, would otherwise take turns with the sends and double the number
- * of entries. They wait for the first send, if the senders have returned in time before.
+ * Decides when the open batch becomes an entry: at once, unless it would only queue. The time by
+ * which commits exceed the fastest ones is spent in the queue of some resource, whichever it is.
+ * See "Batching" in docs/internals/raft-design.md.
  */
 export class Linger {
-  /** The delay for the opposite load: many producers that send rarely. */
-  readonly spacing: EntrySpacing
   readonly #clock: Clock
-  /** Called when the batch need not wait any more. */
-  readonly #complete: () => void
-  #expected = 0
-  /** Monotonic time of the last responses to enough senders, ms. */
-  #respondedMs = Number.NEGATIVE_INFINITY
-  /** Whether a send has arrived since then, and whether it did within `COMMANDS_WAIT_MS`. */
-  #hasReturned = true
-  #wasInTime = false
-  #backoffUntilMs = 0
-  #holdsCommands = false
+  readonly #wake: () => void
+  /** Smoothed time from the taking of an entry to its responses, ms. */
+  #commitMs = 0
+  /** The same without queueing: it falls at once, and rises slowly. */
+  #fastestMs = Number.POSITIVE_INFINITY
+  /** Monotonic time at which the last entry was taken, ms. */
+  #takenMs = 0
+  /** Number of prompt sends that should share the next entry. */
+  #awaited = 0
+  /** Monotonic time by which those that have their responses should be back, ms. */
+  #returnMs = 0
   #timer: Timer | null = null
-  #ended = false
+  #isHolding = false
 
-  constructor(clock: Clock, complete: () => void) {
+  /** `wake` makes the Raft node ask for the batch again. */
+  constructor(clock: Clock, wake: () => void) {
     this.#clock = clock
-    this.#complete = complete
-    this.spacing = new EntrySpacing(clock, complete)
-  }
-
-  /** `open` is the number of sends in flight, including those that get their response now. */
-  responding(open: number): void {
-    this.#expected = open
-    if (open < SENDERS_MIN) return
-    this.#respondedMs = this.#clock.monotonicMs()
-    this.#hasReturned = false
+    this.#wake = wake
   }
 
   /**
-   * Whether a batch with `waiting` sends should be delayed. If so, `complete` is called when the
-   * delay is over.
+   * Returns whether the batch should wait while `entries` are in flight. If so, `wake` is called
+   * when that may have changed.
    */
-  holds(waiting: number): boolean {
-    if (this.spacing.holds() || this.#timer !== null) return true
-    if (this.#ended || this.#expected < SENDERS_MIN || waiting >= this.#expected) return false
+  holds(batch: { bytesHeld: number; promptSends: number }, entries: number): boolean {
+    if (batch.bytesHeld >= ENTRY_BYTES_ENOUGH) return false
     const nowMs = this.#clock.monotonicMs()
-    const mayWaitLong =
-      waiting === 0 &&
-      this.#expected >= COMMANDS_SENDERS_MIN &&
-      this.#wasInTime &&
-      nowMs >= this.#backoffUntilMs
-    const leftMs = this.#respondedMs + (mayWaitLong ? COMMANDS_WAIT_MS : WAIT_MS) - nowMs
-    if (leftMs <= 0) return false
-    this.#holdsCommands = mayWaitLong
-    this.#timer = this.#clock.after(Math.ceil(leftMs), this.#timedOut)
-    return true
+    if (entries === 0 && nowMs >= this.#returnMs) this.#awaited = 0
+    const awaitsSends = batch.promptSends < this.#awaited
+    let waitMs = 0
+    if (entries === 0) waitMs = awaitsSends ? this.#returnMs - nowMs : 0
+    else if (!awaitsSends)
+      waitMs = this.#takenMs + this.#commitMs - this.#fastestMs - ENTRY_COST_MS - nowMs
+    if (waitMs > 0) this.#timer ??= this.#clock.after(Math.ceil(waitMs), this.#timedOut)
+    this.#isHolding = awaitsSends || waitMs > 0
+    return this.#isHolding
   }
 
-  /** Another send has joined the batch. For `lingerMs`, see `AppendWaiter`. */
-  joined(waiting: number, lingerMs = 0): void {
-    this.spacing.joined(lingerMs)
-    if (!this.#hasReturned) {
-      this.#hasReturned = true
-      this.#wasInTime = this.#clock.monotonicMs() - this.#respondedMs < COMMANDS_WAIT_MS
-    }
-    if (this.#timer === null) return
-    if (waiting >= this.#expected) this.#release()
-    else if (this.#holdsCommands) {
-      this.#holdsCommands = false
-      this.#timer.cancel()
-      this.#timer = this.#clock.after(WAIT_MS, this.#release)
-    }
+  /** Records that an entry leaves. Returns the monotonic time, ms. */
+  taken(): number {
+    this.stop()
+    this.#takenMs = this.#clock.monotonicMs()
+    return this.#takenMs
   }
 
-  /** Ends the delay, because no more sends will arrive. */
-  end(): void {
-    this.#ended = true
-    this.spacing.joined(0)
-    if (this.#timer !== null) this.#release()
+  /** Records the responses to the entry that left at `takenMs`. `sends` still includes them. */
+  responding(takenMs: number, sends: number, promptSends: number): void {
+    const nowMs = this.#clock.monotonicMs()
+    const tookMs = nowMs - takenMs
+    this.#commitMs += (tookMs - this.#commitMs) * SMOOTHING
+    if (tookMs <= this.#fastestMs) this.#fastestMs = tookMs
+    else this.#fastestMs += (tookMs - this.#fastestMs) * SMOOTHING ** 2
+    if (nowMs >= this.#returnMs) this.#awaited = 0
+    // With an entry for each send, the thread would be busy for longer than a commit takes.
+    if (sends * ENTRY_COST_MS >= this.#fastestMs && promptSends >= this.#awaited) {
+      this.#awaited = promptSends
+      this.#returnMs = nowMs + RETURN_MS
+    }
+    this.changed()
+  }
+
+  /** Has a held batch considered again, because a write has joined it or an entry is done. */
+  changed(): void {
+    if (!this.#isHolding) return
+    this.#isHolding = false
+    this.#wake()
   }
 
   readonly #timedOut = (): void => {
-    // The senders may be consumers, which wait for these commands.
-    if (this.#holdsCommands) this.#backoffUntilMs = this.#clock.monotonicMs() + COMMANDS_BACKOFF_MS
-    this.#release()
+    this.#timer = null
+    // A timer may fire a fraction of a millisecond early.
+    this.#returnMs = 0
+    this.changed()
   }
 
-  readonly #release = (): void => {
+  /** Forgets the held batch. */
+  stop(): void {
     this.#timer?.cancel()
     this.#timer = null
-    this.#expected = 0
-    this.#complete()
+    this.#isHolding = false
   }
 }

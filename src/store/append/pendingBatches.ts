@@ -17,6 +17,11 @@ export class PendingBatches {
     return this.#closed.length > 0
   }
 
+  /** Number of batches that the Raft node has taken. */
+  get inFlight(): number {
+    return this.#taken.length - this.#takenHead
+  }
+
   close(batch: Batch): void {
     this.#closed.push(batch)
   }

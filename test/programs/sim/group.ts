@@ -244,11 +244,9 @@ export class SimGroup {
         openNode: async (options, source, store) => {
           // Less than may be configured: what is applied is soon read from the disk, and its memory used again.
           const small = { ...options, tailCacheBytes: plan.segmentBytes / 8, ...plan.caches }
-          // The simulated load is too light for deferred entries (R-R3).
-          const busy = { take: source.take.bind(source) }
           const node = await openRaft(
             { ...small, firstPosition: firstPositionOf(plan) },
-            busy,
+            source,
             this.checker.watched(machine, store)
           )
           if (process.alive) this.checker.opened(machine, node)

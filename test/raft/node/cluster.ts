@@ -241,7 +241,7 @@ export class TestNode {
 
   propose(text: string, padBytes = 0): void {
     this.#waiting.push(new Batch(text, padBytes))
-    this.raft.wake(false)
+    this.raft.wake()
   }
 
   /** Adds a proposal that waits for company, until the node wants it at once. */

@@ -4,7 +4,7 @@ import type { AppendMessage } from '../../../src/raft/core/index.ts'
 import { DeferredAppends } from '../../../src/raft/node/deferredAppends.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
 
-/** A leader's appends to `n1`, which has entry 10 and is outside the last majority. */
+/** A leader's appends to `n1`, which has just got entry 10 and is outside the last majority. */
 function leader() {
   const clock = new FakeClock()
   const sent: string[] = []
@@ -13,8 +13,7 @@ function leader() {
     (_, m) => sent.push(`${m.prevIndex}+${m.count} ${m.payloadBytes} B, commit ${m.commit}`),
     () => {}
   )
-  let [lastIndex, commit, streamSeq] = [10, 10, 0]
-  deferred.committed(commit, ['n1'])
+  let [lastIndex, commit, streamSeq] = [9, 10, 0]
   const submit = (fields: Partial<AppendMessage>, isNotice = false): void => {
     const message: AppendMessage = {
       ...{ type: 'append', term: 1, leaderId: 'n0', prevTerm: 1, count: 0, payloadBytes: 0 },
@@ -24,6 +23,9 @@ function leader() {
     lastIndex += message.count
     deferred.submit('n1', message, isNotice)
   }
+  submit({ count: 1 })
+  sent.length = 0
+  deferred.committed(commit, ['n1'])
   return {
     deferred,
     submit,
@@ -51,6 +53,28 @@ t.test('a follower that commits do not need gets their entries in one append', a
     commit()
   }
   t.strictSame(await after(3), ['10+6 600 B, commit 15'])
+})
+
+t.test(
+  'it gets an entry at once every 20 ms, so that it can prove to be the faster one',
+  async t => {
+    const { entry, commit, after } = leader()
+    await after(10)
+    entry()
+    commit()
+    t.strictSame(await after(10), [])
+    entry()
+    t.strictSame(await after(0), ['10+2 200 B, commit 11'])
+  }
+)
+
+t.test('steady commits keep its entries deferred, although one is always in flight', async t => {
+  const { deferred, entry, after } = leader()
+  for (let index = 10; index < 16; index++) {
+    entry()
+    deferred.committed(index, ['n1'])
+    t.strictSame(await after(3), [])
+  }
 })
 
 t.test('it gets each entry at once after a commit was late, or has needed it', async t => {

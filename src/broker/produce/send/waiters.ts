@@ -8,9 +8,6 @@ import type { Connection, RequestHead } from '../../../remoting/index.ts'
 import type { AppendFailure, AppendWaiter, BatchAppendWaiter } from '../../../store/index.ts'
 import type { NewMessage } from '../validation/newMessage.ts'
 
-/** A send may linger for a quarter of its producer's think time, which hardly slows that down. */
-const LINGER_SHIFT = 2
-
 /** Changes the queue and offset of a stored send to those that its producer knows. */
 export type ResponseRewrite = (send: SendWaiter) => void
 
@@ -51,7 +48,7 @@ export class SendWaiter implements AppendWaiter, SendResponse, RequestHead {
   readonly flag: number
   readonly serializeType: number
   readonly sendId: SendId | null
-  readonly lingerMs: number
+  readonly thinkTimeMs: number
   /** Queue that the client chose, also for a delayed message. */
   queueId: number
   /** Topic in which it is stored, for statistics. */
@@ -70,7 +67,7 @@ export class SendWaiter implements AppendWaiter, SendResponse, RequestHead {
   ) {
     this.#outcome = outcome
     this.connection = connection
-    this.lingerMs = connection.thinkTimeMs >> LINGER_SHIFT
+    this.thinkTimeMs = connection.thinkTimeMs
     this.opaque = header.opaque
     this.flag = header.commandFlag
     this.serializeType = header.serializeType
