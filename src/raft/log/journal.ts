@@ -7,6 +7,7 @@ import {
 import { decodeEntry, type Entry, entrySize, isEntryValid, isHeaderValid } from './entry.ts'
 import { joinPath } from './names.ts'
 import { ignoreUnreadable } from './recovery/unreadable.ts'
+import { ignoreShortage } from './shortage.ts'
 
 export const JOURNAL_NAME = 'journal'
 /** A slot is in use for up to two writes of the log, so about three writes overlap with each. */
@@ -122,10 +123,21 @@ export class Journal {
     this.#releasedIndex = 0
     for (const slot of this.#slots) {
       if (slot.isEmpty) continue
-      await this.#file.appendDurably([Buffer.alloc(APPEND_BLOCK_BYTES)], slot.position)
+      const block = Buffer.alloc(APPEND_BLOCK_BYTES)
+      await this.#file.appendDurably([block], slot.position).catch(async error => {
+        ignoreShortage(error)
+        // A slot whose first write found no space is a hole, which needs no zeros.
+        await this.#file.read(block, 0, END_BYTES, slot.position)
+        if (block.readUInt32BE(0) !== 0) throw error
+      })
       slot.isEmpty = true
       slot.lastIndex = 0
     }
+  }
+
+  /** Resolves to false if the file was deleted, moved or replaced. */
+  async hasName(): Promise<boolean> {
+    return (await this.#file.hasName?.()) !== false
   }
 
   async #idle(): Promise<void> {

@@ -70,7 +70,7 @@ export interface RaftLog {
   readonly commitIndex: number
   /** End of the last committed entry. */
   readonly committedPosition: number
-  /** Last entry that is durable under the flush mode. */
+  /** Last entry that the segments have, durable under the flush mode. */
   readonly writtenIndex: number
   /** Last entry that was synced (R-D5). */
   readonly syncedIndex: number

@@ -46,8 +46,10 @@ export class SegmentWriter {
     this.syncs = new Latency(clock)
   }
 
-  beginsSegment({ position }: Entry): boolean {
-    return position % this.#segments.segmentBytes === 0
+  /** Returns whether the entry continues a segment in blocks that are already allocated. */
+  hasSpaceFor({ position, bytes }: Entry): boolean {
+    const at = position % this.#segments.segmentBytes
+    return at > 0 && at + bytes.length <= (this.#segments.at(position)?.preparedBytes ?? 0)
   }
 
   /** Returns whether a segment was begun since the last call. */

@@ -97,6 +97,7 @@ export class StorageQueue {
   #syncing: WriteExtent | null = null
   #syncDone: Promise<void> | null = null
   #runDone: Promise<void> | null = null
+  /** Starts the next fdatasync, or with SYNC_FLUSH the write of the journal's entries. */
   #syncTimer: Timer | null = null
   #retry: { timer: Timer; wake: () => void } | null = null
   #hasShortage = false
@@ -180,9 +181,9 @@ export class StorageQueue {
       if (operation.journal !== 'none') continue
       for (const entry of operation.entries) {
         bytes += entry.bytes.length
-        // These need more than their own bytes on disk: the membership file, or a new segment.
-        const needsFile = entry.kind === EntryKind.configuration || writer.beginsSegment(entry)
-        if (needsFile || bytes > JOURNAL_WRITE_BYTES_MAX) return
+        // A start must be able to restore the entry without another file or free space.
+        const isRestorable = entry.kind !== EntryKind.configuration && writer.hasSpaceFor(entry)
+        if (!isRestorable || bytes > JOURNAL_WRITE_BYTES_MAX) return
       }
       operations.push(operation)
     }

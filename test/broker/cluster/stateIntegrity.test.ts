@@ -95,6 +95,7 @@ t.test('a broker stops when its files are deleted, moved or replaced', async t =
   const changes = [
     (root: string) => rmSync(`${root}/raft/data/${'0'.repeat(20)}`),
     (root: string) => renameSync(`${root}/raft/data`, `${root}/moved`),
+    (root: string) => rmSync(`${root}/raft/journal`),
     (root: string) => {
       for (const name of ['hardstate', 'hardstate.copy']) {
         cpSync(`${root}/raft/${name}`, `${root}/copy`)

@@ -18,10 +18,17 @@ function slowDown(disk: MemoryDisk, { clock }: Process, ms: number): void {
       : undefined
 }
 
-/** A log on a slow disk whose last acknowledged entry, the fourth, is only in the journal. */
-async function journaled(): Promise<{ disk: MemoryDisk; process: Process; made: Entry[] }> {
+interface SlowLog {
+  disk: MemoryDisk
+  process: Process
+  made: Entry[]
+}
+
+/** A log with two entries, whose writes have shown that the disk is slow. */
+async function onSlowDisk(): Promise<SlowLog> {
   const disk = new MemoryDisk()
-  const process = await Process.start(disk, { prepare: { aheadBytes: 0, spare: false } })
+  const process = await Process.start(disk)
+  await process.rest()
   slowDown(disk, process, 40)
   const made: Entry[] = []
   for (const _ of [1, 2]) {
@@ -29,6 +36,12 @@ async function journaled(): Promise<{ disk: MemoryDisk; process: Process; made: 
     await process.written()
   }
   await process.rest(20)
+  return { disk, process, made }
+}
+
+/** A log whose last acknowledged entry, the fourth, is only in the journal. */
+async function journaled(): Promise<SlowLog> {
+  const { disk, process, made } = await onSlowDisk()
   made.push(process.append(100), process.append(100))
   await process.rest(20)
   deepStrictEqual(process.told.written.lastIndex, 2, 'the fourth entry waits for the third')
@@ -88,14 +101,41 @@ for (const [end, bootId] of [
   })
 }
 
-t.test('a node starts and recovers if its disk has no space for the journal’s entry', async t => {
+t.test('a start that cannot restore the journal’s entry fails, and keeps it', async t => {
   const { disk } = await journaled()
   disk.powerLoss('drop')
   disk.hook = null
   disk.failNext('write', 'ENOSPC', { path: DATA })
-  const { log } = await Process.start(disk, { bootId: 'boot-2' })
-  t.equal(log.lastIndex, 3)
-  t.type(log.recovery.recovering, 'string')
+  await t.rejects(Process.start(disk, { bootId: 'boot-2' }), { code: 'ENOSPC' })
+  t.equal((await Process.start(disk, { bootId: 'boot-2' })).log.lastIndex, 4)
+})
+
+t.test('an entry whose space in the segment is not allocated waits for the segment', async t => {
+  const disk = new MemoryDisk()
+  const process = await Process.start(disk, { prepare: { aheadBytes: 0, spare: false } })
+  slowDown(disk, process, 5)
+  for (const _ of [1, 2, 3]) {
+    for (const _ of [1, 2]) process.append(100)
+    await process.written()
+  }
+  t.equal(disk.contents(JOURNAL).length, 0)
+})
+
+t.test('a truncation needs no space for a slot that the journal never got', async t => {
+  const { disk, process } = await onSlowDisk()
+  const { hook } = disk
+  let failed = 0
+  disk.hook = operation => {
+    if (operation.kind === 'write' && operation.path === JOURNAL && ++failed > 0)
+      throw Object.assign(new Error('no space left on device'), { code: 'ENOSPC' })
+    return hook?.(operation)
+  }
+  for (const _ of [3, 4]) process.append(100)
+  await process.written()
+  t.equal(failed, 1)
+  process.cut(4)
+  await process.until('the truncation is reported', () => process.told.written.lastIndex === 3)
+  t.strictSame(process.told.failures, [])
 })
 
 t.test('a truncated entry does not return from the journal', async t => {
@@ -136,7 +176,7 @@ t.test('an unfinished write is no damage, and no acknowledged entry is lost', as
   let restored = 0
   for (let seed = 1; seed <= sized(30, 300); seed++) {
     const { below } = seededRandom(seed)
-    const disk = new MemoryDisk({ seed })
+    const disk = new MemoryDisk({ seed, killedAt: 'page' })
     let process = await Process.start(disk)
     const made: Entry[] = []
     for (let boot = 1, round = 0, term = 1; round < 3; round++) {

@@ -134,15 +134,11 @@ t.test('a start makes what it finds durable, in the recorded order', async t => 
   await idle(disk)
   trace.lines.length = 0
   script.kill()
-  await script.start(
-    'start after a kill: 4 and 5 are above the watermark without units, 5 in the journal'
-  )
-  script.process.append(500)
-  await script.step('append 6', () => {})
-  const torn = script.process.append(500)
-  await script.step('append 7', () => {})
+  await script.start('start after a kill: 4 and 5 are above the watermark, and have no units')
+  const torn = [500, 500].map(size => script.process.append(size))
+  await script.step('append 6 and 7', () => {})
   script.kill()
-  flip(disk, torn, 100)
+  flip(disk, torn[1]!, 100)
   await notReported(disk, 6)
   await script.start('start after a kill that tore 7')
   const last = script.process.append(7000)

@@ -22,7 +22,6 @@ import { UnusableLogError } from '../errors.ts'
 import { estimatedUnit, getUnit, type IndexFile, UNIT_BYTES, type Unit } from '../indexFile.ts'
 import type { StoredConfiguration } from '../metadata/configurationFile.ts'
 import type { Segments } from '../segments.ts'
-import { isShortage } from '../shortage.ts'
 import type { Fault } from '../types.ts'
 import { estimateRuns, findSuccessor } from './estimates.ts'
 import { LogBytes } from './logBytes.ts'
@@ -216,7 +215,10 @@ export class Scanner {
     return true
   }
 
-  /** Writes the next entry into its segment if the journal has it (R-D18), and returns true. */
+  /**
+   * Writes the next entry into its segment if the journal has it (R-D18), and returns true. Rejects
+   * with the disk's error: the journal may have the only copy.
+   */
   async #restoreFromJournal(): Promise<boolean> {
     const { journaled, segments, watermark } = this.#o
     const entry = journaled.get(this.nextIndex)
@@ -227,10 +229,6 @@ export class Scanner {
     const file = await segments.acquire(segment)
     try {
       await file.writeDurably([entry.bytes], at)
-    } catch (error) {
-      // The node starts without it, and recovers (R-D6).
-      if (isShortage(error)) return false
-      throw error
     } finally {
       segments.release(segment)
     }

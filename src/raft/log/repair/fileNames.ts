@@ -32,12 +32,14 @@ export class FileNames {
 
   /** See `RaftLog.checkFiles`. */
   async check(): Promise<void> {
-    const { segments, hardState } = this.#files
+    const { segments, hardState, journal } = this.#files
     const last = segments.last()
     if ((await last.file)?.hasName === undefined && last.file !== null) return
-    const isLastLost = await this.#isLost(last)
-    if (isLastLost || !(await hardState.hasName())) {
-      const name = isLastLost ? last.path : 'raft/hardstate'
+    let name: string | null = null
+    if (await this.#isLost(last)) name = last.path
+    else if (!(await hardState.hasName())) name = 'raft/hardstate'
+    else if (!(await journal.hasName())) name = 'raft/journal'
+    if (name !== null) {
       this.#host.fail('write', new Error(`${name} was deleted, moved or replaced while in use`))
       return
     }
