@@ -261,8 +261,8 @@ export class FakeNode implements RaftNode {
     })
   }
 
-  /** Takes what the store has, as entries; returns how many. */
-  propose(atOnce = false): number {
+  /** Takes what the store has, as entries; returns how many. Lingering needs a fake clock. */
+  propose(atOnce = true): number {
     let taken = 0
     for (;;) {
       const proposal = this.#source.take(atOnce)
@@ -276,7 +276,7 @@ export class FakeNode implements RaftNode {
   }
 
   commit(upTo = Number.MAX_SAFE_INTEGER): void {
-    if (this.ready) this.propose(true)
+    if (this.ready) this.propose()
     const last = this.log.entries[Math.min(upTo, this.log.entries.length) - 1]
     if (last === undefined || last.index < this.log.commitIndex) return
     this.log.commitIndex = last.index

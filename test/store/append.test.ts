@@ -101,20 +101,24 @@ t.test(
     sends(10)
     node.commit()
     const early = sends(1)
-    t.equal(node.propose(), 0, 'nine others were answered just now')
+    t.equal(node.propose(false), 0, 'nine others were answered just now')
     sends(9)
-    t.equal(node.propose(), 1)
+    t.equal(node.propose(false), 1)
     t.equal(log.entries.at(-1)?.count, 10)
     node.commit()
     t.equal(early[0]?.result, 'stored')
     sends(2)
-    t.equal(node.propose(), 0)
+    t.equal(node.propose(false), 0)
     clock.advance(2)
-    t.equal(node.propose(), 1, 'they did not come')
+    t.equal(node.propose(false), 1, 'they did not come')
     sends(10)
     node.commit()
     sends(1)
-    t.strictSame([node.propose(), node.propose(true)], [0, 1], 'a transfer does not wait for them')
+    t.strictSame(
+      [node.propose(false), node.propose(true)],
+      [0, 1],
+      'a transfer does not wait for them'
+    )
     node.commit()
     await store.stop()
   }

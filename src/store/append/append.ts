@@ -22,7 +22,7 @@ export interface AppendWaiter {
   storedLate?(): void
   /** Stored in the same entry, so that `Store.findSend` finds the send on every member. */
   readonly sendId?: SendId | null
-  /** Time since its producer's last response, ms. Default 0: it will send again at once. */
+  /** Time since its producer's last response, whole ms. Default 0: it will send again at once. */
   readonly thinkTimeMs?: number
 }
 

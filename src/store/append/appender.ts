@@ -39,7 +39,7 @@ import {
 } from './batch.ts'
 import { CommitTimeout, TIMEOUT_CHECK_MS } from './commitTimeout.ts'
 import { failureOf } from './failures.ts'
-import { Linger, RETURN_MS } from './linger.ts'
+import { Linger } from './linger.ts'
 import { messageRejection, topicRejection } from './messageChecks.ts'
 import { MessageWriter } from './messageWriter.ts'
 import { PendingBatches } from './pendingBatches.ts'
@@ -77,7 +77,6 @@ export class Appender implements ProposalSource {
   #proposed: Epoch | null = null
   #stopped = false
   #pendingSends = 0
-  #promptSends = 0
   #pendingBytes = 0
   #pendingCommands = 0
   readonly #timer: Timer
@@ -320,7 +319,7 @@ export class Appender implements ProposalSource {
       this.#host.counters.latency(latencyMs, batch.waiting)
     }
     this.timeout.committed(batch)
-    this.#linger.responding(batch.takenMs, this.#pendingSends, this.#promptSends)
+    this.#linger.responding(batch.takenMs, this.#pendingSends)
     this.#release(batch)
     this.#releaseBytes(batch)
     notifySafely(this.#host, () => batch.stored())
@@ -475,11 +474,7 @@ export class Appender implements ProposalSource {
     batch.bytesHeld += bytes
     this.#pendingBytes += bytes
     this.#pendingSends += 1
-    if (thinkTimeMs <= RETURN_MS) {
-      batch.promptSends += 1
-      this.#promptSends += 1
-    }
-    this.#linger.changed()
+    this.#linger.joined(batch, thinkTimeMs)
     if (batch.isFull(this.#slab)) this.#closeOpen()
   }
 
@@ -493,8 +488,7 @@ export class Appender implements ProposalSource {
 
   #release(batch: MessageBatch | CommandBatch): void {
     this.#pendingSends -= batch.waiting
-    this.#promptSends -= batch.promptSends
-    batch.promptSends = 0
+    this.#linger.released(batch)
     this.#pendingCommands -= batch.commandWaiters.length
   }
 

@@ -74,7 +74,7 @@ abstract class PendingEntry {
   openedMs = 0
   /** Monotonic time at which the Raft node took it, ms. */
   takenMs = 0
-  /** Sends that followed a response within `RETURN_MS`, as those of a waiting thread do. */
+  /** Sends that closely followed a response, as those of a waiting thread do. */
   promptSends = 0
   /** Number of timeout checks that the appender had run at `openedMs`. */
   openedCheck = 0

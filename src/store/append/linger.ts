@@ -2,10 +2,15 @@ import type { Clock, Timer } from '../../platform/index.ts'
 import { ENTRY_BYTES_ENOUGH } from '../../raft/index.ts'
 
 /** Time that an entry of any size takes on the leader's thread, ms. */
-const ENTRY_COST_MS = 0.4
+const ENTRY_COST_MS = 0.45
 /** Time within which a waiting thread follows a response with its next send, ms. */
-export const RETURN_MS = 1
+const RETURN_MS = 1
 const SMOOTHING = 0.1
+
+interface Batch {
+  readonly bytesHeld: number
+  promptSends: number
+}
 
 /**
  * Decides when the open batch becomes an entry: at once, unless it would only queue. The time by
@@ -21,6 +26,8 @@ export class Linger {
   #fastestMs = Number.POSITIVE_INFINITY
   /** Monotonic time at which the last entry was taken, ms. */
   #takenMs = 0
+  /** Prompt sends in all pending batches. */
+  #promptSends = 0
   /** Number of prompt sends that should share the next entry. */
   #awaited = 0
   /** Monotonic time by which those that have their responses should be back, ms. */
@@ -38,18 +45,35 @@ export class Linger {
    * Returns whether the batch should wait while `entries` are in flight. If so, `wake` is called
    * when that may have changed.
    */
-  holds(batch: { bytesHeld: number; promptSends: number }, entries: number): boolean {
+  holds(batch: Batch, entries: number): boolean {
     if (batch.bytesHeld >= ENTRY_BYTES_ENOUGH) return false
     const nowMs = this.#clock.monotonicMs()
     if (entries === 0 && nowMs >= this.#returnMs) this.#awaited = 0
-    const awaitsSends = batch.promptSends < this.#awaited
-    let waitMs = 0
-    if (entries === 0) waitMs = awaitsSends ? this.#returnMs - nowMs : 0
-    else if (!awaitsSends)
-      waitMs = this.#takenMs + this.#commitMs - this.#fastestMs - ENTRY_COST_MS - nowMs
-    if (waitMs > 0) this.#timer ??= this.#clock.after(Math.ceil(waitMs), this.#timedOut)
-    this.#isHolding = awaitsSends || waitMs > 0
+    let dueMs = this.#promptSends < this.#awaited ? this.#returnMs : 0
+    if (entries > 0) {
+      // A commit that hardly outlasts a thread's return leaves nothing to overlap.
+      this.#isHolding = batch.promptSends < this.#awaited && this.#fastestMs < 2 * RETURN_MS
+      if (this.#isHolding) return true
+      dueMs = Math.max(dueMs, this.#takenMs + this.#commitMs - this.#fastestMs - ENTRY_COST_MS)
+    }
+    this.#isHolding = dueMs > nowMs
+    if (this.#isHolding) this.#timer ??= this.#clock.after(Math.ceil(dueMs - nowMs), this.#timedOut)
     return this.#isHolding
+  }
+
+  /** Records a send in the open batch. For `thinkTimeMs`, see `AppendWaiter`. */
+  joined(batch: Batch, thinkTimeMs: number): void {
+    if (thinkTimeMs <= RETURN_MS) {
+      batch.promptSends += 1
+      this.#promptSends += 1
+    }
+    this.changed()
+  }
+
+  /** Records that the sends of a batch have their outcome. */
+  released(batch: Batch): void {
+    this.#promptSends -= batch.promptSends
+    batch.promptSends = 0
   }
 
   /** Records that an entry leaves. Returns the monotonic time, ms. */
@@ -60,7 +84,7 @@ export class Linger {
   }
 
   /** Records the responses to the entry that left at `takenMs`. `sends` still includes them. */
-  responding(takenMs: number, sends: number, promptSends: number): void {
+  responding(takenMs: number, sends: number): void {
     const nowMs = this.#clock.monotonicMs()
     const tookMs = nowMs - takenMs
     this.#commitMs += (tookMs - this.#commitMs) * SMOOTHING
@@ -68,10 +92,11 @@ export class Linger {
     else this.#fastestMs += (tookMs - this.#fastestMs) * SMOOTHING ** 2
     if (nowMs >= this.#returnMs) this.#awaited = 0
     // With an entry for each send, the thread would be busy for longer than a commit takes.
-    if (sends * ENTRY_COST_MS >= this.#fastestMs && promptSends >= this.#awaited) {
-      this.#awaited = promptSends
+    if (sends * ENTRY_COST_MS >= this.#fastestMs && this.#promptSends >= this.#awaited) {
+      this.#awaited = this.#promptSends
       this.#returnMs = nowMs + RETURN_MS
     }
+    this.#cancelTimer()
     this.changed()
   }
 
@@ -91,8 +116,12 @@ export class Linger {
 
   /** Forgets the held batch. */
   stop(): void {
+    this.#cancelTimer()
+    this.#isHolding = false
+  }
+
+  #cancelTimer(): void {
     this.#timer?.cancel()
     this.#timer = null
-    this.#isHolding = false
   }
 }
