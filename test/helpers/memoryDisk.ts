@@ -79,6 +79,8 @@ export class MemoryDisk {
    * coming.
    */
   shownBytes: number | null = null
+  /** Path of a file that takes no space. */
+  uncountedPath: string | null = null
   /** Bytes that reads have asked for. */
   readBytes = 0
   operations = 0
@@ -225,7 +227,7 @@ export class MemoryDisk {
   usedBytes(): number {
     let sum = 0
     for (const inode of this.#files.values()) sum += inode.length
-    return sum
+    return sum - (this.#files.get(this.uncountedPath ?? '')?.length ?? 0)
   }
 
   /** Runs one operation of a process in a later tick, unless the process was killed by then. */

@@ -33,7 +33,11 @@ export class BrokerGroup {
     this.hostName = this.name
     this.machines = cluster.brokerMachines[index]!
     this.members = this.machines.slice(0, size)
-    for (const { disk } of this.machines) disk.shownBytes = DISK_BYTES
+    for (const { disk } of this.machines) {
+      disk.shownBytes = DISK_BYTES
+      // Its 384 KiB do not shrink with the disk, and would span both watermarks.
+      disk.uncountedPath = '/store/raft/journal'
+    }
   }
 
   get leader(): Machine | undefined {
