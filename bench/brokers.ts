@@ -4,8 +4,8 @@ import { dirname, join } from 'node:path'
 import process from 'node:process'
 import { fileURLToPath } from 'node:url'
 import { Admin } from '../src/client/index.ts'
-import { Launcher, linesOf, localMembers } from '../test/helpers/launcher.ts'
-import { Children, makeDirectory, until } from './harness/system.ts'
+import { GroupLauncher, linesOf, localMembers, type Variables } from '../test/helpers/launcher.ts'
+import { makeDirectory, until } from './harness/system.ts'
 
 export const CLUSTER = 'C'
 const PORT_OFFSET_DEFAULT = '5000'
@@ -44,12 +44,11 @@ export interface BrokersPlan {
  * A name server and a group of one or three brokers, each a process of its own as `bin` starts them, with their data and logs in a
  * directory that is removed at the end, also after Ctrl-C. Ports are the usual ones and PORT_OFFSET (default 5000) more.
  */
-export class Brokers extends Launcher {
+export class Brokers extends GroupLauncher {
   readonly namesrv = this.nameServers
   /** Addresses of the members, in their order. */
   readonly addresses: readonly string[] = this.ids.map(id => this.address(id))
   readonly #plan: BrokersPlan
-  readonly #children = new Children()
 
   private constructor(directory: string, plan: BrokersPlan) {
     const offset = Number(process.env['PORT_OFFSET'] ?? PORT_OFFSET_DEFAULT) + (plan.offset ?? 0)
@@ -89,20 +88,19 @@ export class Brokers extends Launcher {
     return own + linesOf({ shutdownGraceSeconds: 0, ...settings })
   }
 
-  protected override spawn(name: string, program: string, args: string[]): ChildProcess {
-    const env = { ...process.env, LEDGERMQ_LOG_DIR: this.path(`logs-${name}`) }
+  /** Shows errors on the terminal, and spares the measuring process the other output. */
+  protected override spawn(name: string, program: string, args: string[], own: Variables) {
+    const env = { ...process.env, ...own, LEDGERMQ_LOG_DIR: this.path(`logs-${name}`) }
     const first = name === 'n0' ? this.#plan.startFirst?.(args, env) : undefined
-    const child = first ?? spawn(program, args, { stdio: ['ignore', 'ignore', 'inherit'], env })
-    this.#children.add(child)
-    return child
+    return first ?? spawn(program, args, { stdio: ['ignore', 'ignore', 'inherit'], env })
   }
 
   startMember(member: number): void {
     this.run(`n${member}`)
   }
 
-  endMember(member: number, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
-    return this.signal(`n${member}`, signal)
+  async endMember(member: number, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
+    await this.signal(`n${member}`, signal)
   }
 
   /** Returns the process id of the broker, not of its supervisor. The broker must serve already. */
@@ -144,7 +142,6 @@ export class Brokers extends Launcher {
   /** Ends all and removes their data, unless the plan named its directory. */
   async end(): Promise<void> {
     await this.killAll()
-    await this.#children.stop()
     if (this.#plan.directory === undefined)
       await rm(this.directory, { recursive: true, force: true })
     running.delete(this)

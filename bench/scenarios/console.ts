@@ -8,8 +8,6 @@
  * Each group has offsets in the eight queues of a topic with messages. `--filled` topics have
  * messages in all their queues. Linux only.
  */
-import { spawn } from 'node:child_process'
-import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import process from 'node:process'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -24,7 +22,7 @@ import {
 } from '../../src/protocol/index.ts'
 import { Brokers } from '../brokers.ts'
 import { cpuSeconds } from '../harness/processes.ts'
-import { Children, makeDirectory, runLoad, until } from '../harness/system.ts'
+import { runLoad, until } from '../harness/system.ts'
 import { median } from '../report/figures.ts'
 
 const { values: options } = parseArgs({
@@ -52,19 +50,13 @@ const names = (kind: string, count: string): string[] =>
   Array.from({ length: Number(count) }, (_, i) => `${kind}-${i}`)
 
 const brokers = await Brokers.start({ name: 'console', members: 3, settings: {} })
-const children = new Children()
-const data = await makeDirectory('console-data')
 try {
   const leader = brokers.addresses[await brokers.leader()]!
   await fill(leader)
   const port = Number(brokers.namesrv.split(':')[1]) + 1
   const program = join(process.cwd(), 'bin', 'mqdashboard')
-  children.add(
-    spawn(program, ['-n', brokers.namesrv, '-p', String(port)], {
-      stdio: ['ignore', 'ignore', 'inherit'],
-      env: { ...process.env, HOME: data, LEDGERMQ_LOG_DIR: data }
-    })
-  )
+  const env = { HOME: brokers.directory }
+  brokers.launch('console', [program, '-n', brokers.namesrv, '-p', String(port)], env)
   const url = `http://127.0.0.1:${port}`
   await until(START_TIMEOUT_MS, () => fetch(`${url}/style.css`).then(isOk, () => null))
   const pid = brokers.pid(await brokers.leader())
@@ -86,9 +78,7 @@ try {
   await shares('no tab', () => Promise.resolve())
   for (const path of ['/', '/groups', '/topics']) await shares(path, () => timeOf(url + path))
 } finally {
-  await children.stop()
   await brokers.end()
-  await rm(data, { recursive: true, force: true })
 }
 
 /** Prints the share of a core that each broker needs while something is done every five seconds. */

@@ -11,7 +11,7 @@
  */
 import { execFile, execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { rm, writeFile } from 'node:fs/promises'
+import { rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import process from 'node:process'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -20,6 +20,7 @@ import { parseArgs, promisify } from 'node:util'
 import { Admin, connect } from '../../src/client/index.ts'
 import { silentLogger } from '../../src/platform/index.ts'
 import { runInNamespaces } from '../../test/deploy/namespaces.ts'
+import { Launcher } from '../../test/helpers/launcher.ts'
 import { Children, makeDirectory, until } from '../harness/system.ts'
 
 const outside = runInNamespaces()
@@ -48,6 +49,7 @@ const OPEN_MAX = 2_000
 const root = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..')
 const directory = await makeDirectory('sites')
 const children = new Children()
+const launcher = new Launcher(directory, root)
 const admin = new Admin({ nameServers: `${SECOND}:9876`, logger: silentLogger })
 const show = (what: string, value: string | number): void => console.log(`${what}: ${value}`)
 const secondsSince = (ms: number): string => `${((performance.now() - ms) / 1000).toFixed(1)} s`
@@ -74,28 +76,24 @@ async function layLink(): Promise<ReturnType<typeof spawn>> {
   return link
 }
 
-async function start(host: string, program: string, name: string, lines: string[]): Promise<void> {
-  const file = join(directory, `${name}.conf`)
-  await writeFile(file, lines.join('\n'))
-  const position = host === FIRST ? ['ip', 'netns', 'exec', 'first'] : []
-  const [command, ...args] = [...position, join(root, 'bin', program), '-c', file]
-  const env = { LEDGERMQ_LOG_DIR: join(directory, `logs-${name}`) }
-  children.spawn(command!, args, join(directory, `${name}.out`), env)
+function start(host: string, program: string, name: string, lines: string[]): void {
+  const prefix = host === FIRST ? ['ip', 'netns', 'exec', 'first'] : []
+  launcher.serve(name, program, lines.join('\n'), {}, prefix)
 }
 
 async function startSites(): Promise<void> {
   for (const host of [FIRST, SECOND])
-    await start(host, 'mqnamesrv', host, [`kvConfigPath=${directory}/${host}.json`])
+    start(host, 'mqnamesrv', host, [`kvConfigPath=${directory}/${host}.json`])
   const peers = MEMBERS.map((_, at) => `n${at}-${FIRST}:${40_911 + at}`).join(';')
-  const broker = (name: string, address: string, own: string[]): Promise<void> => {
+  const broker = (name: string, address: string, own: string[]): void => {
     const [host, port] = address.split(':')
-    return start(host!, 'mqbroker', name, [
+    start(host!, 'mqbroker', name, [
       'brokerClusterName=C',
       'brokerName=b',
       `brokerIP1=${host}`,
       `listenPort=${port}`,
       `namesrvAddr=${NAME_SERVERS}`,
-      `storePathRootDir=${directory}/${name}`,
+      `storePathRootDir=${directory}/${name}/store`,
       'mappedFileSizeCommitLog=16777216',
       'shutdownGraceSeconds=0',
       `siteWitness=${options.witness ? `${SECOND}:9876` : ''}`,
@@ -104,8 +102,8 @@ async function startSites(): Promise<void> {
   }
   const group = ['enableDLegerCommitLog=true', 'dLegerGroup=b', `dLegerPeers=${peers}`]
   for (const [at, address] of MEMBERS.entries())
-    await broker(`n${at}`, address, [...group, `dLegerSelfId=n${at}`])
-  await broker('s10', SLAVE, ['brokerRole=SLAVE', 'brokerId=10'])
+    broker(`n${at}`, address, [...group, `dLegerSelfId=n${at}`])
+  broker('s10', SLAVE, ['brokerRole=SLAVE', 'brokerId=10'])
   await eventually(async () => (await admin.brokers.raftStatus(SLAVE)).membership === 'learner')
   await until(TIMEOUT_MS, () => admin.createTopic('C', TOPIC, { queues: 4 }).then(() => true))
 }
@@ -220,7 +218,7 @@ try {
 } catch (error) {
   console.error(error)
 }
-await children.stop()
+await Promise.all([children.stop(), launcher.stopAll()])
 if (isRight) await rm(directory, { recursive: true })
 else console.error(`Failed. The logs are in ${directory}.`)
 process.exit(isRight ? 0 : 1)

@@ -1,8 +1,8 @@
-import { type ChildProcess, execFile, spawn } from 'node:child_process'
-import { readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { execFile } from 'node:child_process'
+import { readFileSync, rmSync } from 'node:fs'
 import process from 'node:process'
 import { promisify } from 'node:util'
+import { Launcher, linesOf, memberSettings } from '../helpers/launcher.ts'
 import { HARNESS_ADDRESS, Links } from '../programs/chaos/links.ts'
 import { type Balancer, balancerCommands, leaderAddressOf } from './leaderAddress.ts'
 
@@ -24,12 +24,11 @@ const PROBE_TIMEOUT_MS = 2_000
 export class Fixture {
   readonly nameServer = `${HARNESS_ADDRESS}:9876`
   readonly #links = new Links()
-  readonly #children: ChildProcess[] = []
-  readonly #directory: string
+  readonly #launcher: Launcher
   readonly #kind: Balancer
 
   private constructor(directory: string, kind: Balancer) {
-    this.#directory = directory
+    this.#launcher = new Launcher(directory)
     this.#kind = kind
   }
 
@@ -38,9 +37,10 @@ export class Fixture {
     await exec('ip', ['link', 'set', 'lo', 'up'])
     await fixture.#links.open()
     for (const member of MEMBERS) await fixture.#links.addNode(member)
-    fixture.#run('namesrv', ['bin/mqnamesrv'])
+    fixture.#launcher.serve('namesrv', 'mqnamesrv', '', { HOME: directory })
     for (const member of MEMBERS) fixture.start(member)
-    for (const [name, argv] of balancerCommands(kind, directory, MEMBERS)) fixture.#run(name, argv)
+    for (const [name, argv] of balancerCommands(kind, directory, MEMBERS))
+      fixture.#launcher.launch(name, argv)
     return fixture
   }
 
@@ -50,27 +50,27 @@ export class Fixture {
 
   /** Starts a member's broker. */
   start(member: Member): void {
-    const peers = MEMBERS.map(id => `${id}-${this.#links.address(id)}:40911`).join(';')
-    const file = join(this.#directory, `${member}.conf`)
-    const settings = {
-      brokerClusterName: 'RaftCluster',
-      brokerName: 'RaftNode00',
-      brokerIP1: this.#links.address(member),
-      listenPort: PORT,
-      namesrvAddr: this.nameServer,
+    const placeOf = (id: string) => ({
+      host: this.#links.address(id),
+      port: PORT,
+      raftPort: 40_911
+    })
+    const members = new Map(MEMBERS.map(id => [id, placeOf(id)]))
+    const group = {
+      cluster: 'RaftCluster',
+      name: 'RaftNode00',
+      nameServers: this.nameServer,
+      members
+    }
+    const config = linesOf({
+      ...memberSettings(group, member, this.#launcher.path(member, 'store')),
       leaderAddress: this.leaderAddress,
-      storePathRootDir: join(this.#directory, member),
       mappedFileSizeCommitLog: 16_777_216,
-      enableDLegerCommitLog: true,
-      dLegerGroup: 'RaftNode00',
-      dLegerPeers: peers,
-      dLegerSelfId: member,
       flushDiskType: 'ASYNC_FLUSH',
       shutdownGraceSeconds: 1
-    }
-    const lines = Object.entries(settings).map(([key, value]) => `${key}=${value}`)
-    writeFileSync(file, `${lines.join('\n')}\n`)
-    this.#run(member, ['ip', 'netns', 'exec', member, 'bin/mqbroker', '-c', file])
+    })
+    const env = { HOME: this.#launcher.directory }
+    this.#launcher.serve(member, 'mqbroker', config, env, ['ip', 'netns', 'exec', member])
   }
 
   /** Resolves to the leader when all members are ready. */
@@ -116,29 +116,14 @@ export class Fixture {
   }
 
   async close(): Promise<void> {
-    for (const child of this.#children) child.kill('SIGKILL')
+    await this.#launcher.killAll()
     for (const member of MEMBERS) {
       for (const pid of await processesOf(member)) kill(pid)
       await exec('ip', ['link', 'del', `v-${member}`])
       await exec('ip', ['netns', 'del', member])
     }
     await exec('ip', ['link', 'del', 'hub'])
-    rmSync(this.#directory, { recursive: true })
-  }
-
-  #run(name: string, [program, ...argv]: string[]): void {
-    const out = join(this.#directory, `${name}.out`)
-    const command = `exec "$0" "$@" >> ${out} 2>&1`
-    this.#children.push(
-      spawn('sh', ['-c', command, program!, ...argv], {
-        stdio: 'ignore',
-        env: {
-          ...process.env,
-          HOME: this.#directory,
-          LEDGERMQ_LOG_DIR: join(this.#directory, `logs-${name}`)
-        }
-      })
-    )
+    rmSync(this.#launcher.directory, { recursive: true })
   }
 }
 

@@ -133,7 +133,7 @@ t.test('servers and tools do not need the advertised addresses', async t => {
     // The next broker waits for its configuration, so only a relay can respond.
     renameSync(file, `${file}.kept`)
     execFileSync('mkfifo', [file])
-    await group.crash(id)
+    group.crash(id)
     const pipe = await open(file, 'w')
     t.match(await tool(`updateTopic -b ${group.address(id)} -t Relayed`), { status: 0 })
     renameSync(`${file}.kept`, file)

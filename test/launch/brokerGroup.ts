@@ -1,10 +1,9 @@
 import type { ChildProcess } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
-import process from 'node:process'
 import type { Test } from 'tap'
 import { Admin, Producer, type SendResult } from '../../src/client/index.ts'
 import { freePort } from '../helpers/freePorts.ts'
-import { type Group, Launcher, localMembers, type Variables } from '../helpers/launcher.ts'
+import { type Group, GroupLauncher, localMembers, type Variables } from '../helpers/launcher.ts'
 import { QueueReader } from '../helpers/readers.ts'
 import { type Ended, mqadmin, Program } from './programs.ts'
 
@@ -24,7 +23,7 @@ export interface Access {
 }
 
 /** Three brokers and a name server as processes of bin, on a disk each that a test may exchange, copy or empty. */
-export class BrokerGroup extends Launcher {
+export class BrokerGroup extends GroupLauncher {
   readonly nameServer = this.nameServers
   readonly admin: Admin
   readonly producer: Producer
@@ -108,19 +107,15 @@ export class BrokerGroup extends Launcher {
   }
 
   /** Also waits for the broker itself, which has its supervisor's output open. */
-  override async signal(id: string, signal: 'SIGKILL' | 'SIGTERM'): Promise<void> {
+  override async signal(id: string, signal: 'SIGKILL' | 'SIGTERM'): Promise<number | null> {
     await this.end(id, signal)
+    return this.#programs.get(id)!.child.exitCode
   }
 
   end(id: string, signal: 'SIGKILL' | 'SIGTERM'): Promise<Ended> {
     const program = this.#programs.get(id)!
     program.child.kill(signal)
     return program.ended
-  }
-
-  /** Kills the broker, but not its supervisor, which starts it again. */
-  async crash(id: string): Promise<void> {
-    process.kill(this.pidOf(id), 'SIGKILL')
   }
 
   status(id: string): Promise<Status> {

@@ -190,7 +190,7 @@ t.test(
       )
     }
     t.match(await store('before'), { code: 0 })
-    await group.crash(leader)
+    group.crash(leader)
     // The client repeats what broke off with its connection.
     const during = await store('during').catch(() => store('during'))
     t.match(during, { code: 0 })

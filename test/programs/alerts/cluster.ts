@@ -14,7 +14,7 @@ import {
   writeMemberCertificates
 } from '../../../src/platform/index.ts'
 import { makeCertificate } from '../../../src/platform/tls/certificate.ts'
-import { Launcher, linesOf, localMembers } from '../../helpers/launcher.ts'
+import { GroupLauncher, linesOf, localMembers } from '../../helpers/launcher.ts'
 import { ObjectStore, tieredKeys } from '../../helpers/objectStores.ts'
 import type { InjectOrder } from '../chaos/inject.ts'
 
@@ -53,7 +53,7 @@ function shortRules(): string {
     .replace(/\[(5m|6h)\]/g, '[12s]')
 }
 
-export class Cluster extends Launcher {
+export class Cluster extends GroupLauncher {
   readonly admin = new Admin({ nameServers: NAME_SERVERS, logger: silentLogger })
   readonly producer = new Producer({
     nameServers: NAME_SERVERS,
@@ -88,7 +88,8 @@ export class Cluster extends Launcher {
       scrape_configs: [{ job_name: 'ledgermq', static_configs: [{ targets }] }]
     }
     writeFileSync(this.path('prometheus.yml'), JSON.stringify(config))
-    this.launch('prometheus', 'prometheus', [
+    this.launch('prometheus', [
+      'prometheus',
       `--config.file=${this.path('prometheus.yml')}`,
       `--storage.tsdb.path=${this.path('tsdb')}`,
       `--web.listen-address=${PROMETHEUS}`
@@ -124,10 +125,6 @@ export class Cluster extends Launcher {
   /** Returns a member's label `instance`. */
   instance(id: string): string {
     return `127.0.0.1:${5557 + IDS.indexOf(id)}`
-  }
-
-  log(name: string): string {
-    return readFileSync(this.path(`${name}.out`), 'utf8')
   }
 
   writeCertificate(name: string, { key, cert }: { key: string; cert: string }): void {

@@ -31,7 +31,7 @@ async function reported(alert: Alert): Promise<void> {
   if (ids === undefined) return
   const { code, says } = conditions.find(({ name }) => name === alert[1]!['condition'])!
   const line = new RegExp(`(WARN|ERROR).*${says}`)
-  await until(`"${says}" in a log`, async () => ids.some(id => line.test(cluster.log(id))))
+  await until(`"${says}" in a log`, async () => ids.some(id => line.test(cluster.output(id))))
   const check = await until(`"${says}" in the check`, async () => {
     const text = await cluster.mqadmin('check')
     return ids.some(id => text.includes(`${cluster.address(id)}: ${code}: ${says}`)) && text

@@ -70,7 +70,7 @@ bus.serve<AgentRequest>(Subject.agent, async request => {
     case 'kill':
       return each(request.nodes, node => nodes.end(node, 'SIGKILL'))
     case 'crash':
-      return each(request.nodes, async node => nodes.crash(node))
+      return each(request.nodes, async node => nodes.launcher.crash(node))
     case 'stop':
       return each(request.nodes, node => nodes.end(node, 'SIGTERM'))
     case 'pause':

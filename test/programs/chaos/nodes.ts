@@ -1,16 +1,14 @@
-import { type ChildProcess, execFile } from 'node:child_process'
-import { createWriteStream, type WriteStream } from 'node:fs'
+import { execFile } from 'node:child_process'
 import { cp, mkdir, open, readdir, readFile, rm, statfs } from 'node:fs/promises'
 import { connect } from 'node:net'
 import { join } from 'node:path'
-import process from 'node:process'
+import { setTimeout as pause } from 'node:timers/promises'
 import { promisify } from 'node:util'
-import { brokerOf } from '../../../src/launch/processList.ts'
 import { writeMemberCertificates } from '../../../src/platform/index.ts'
 import { SeededRandom } from '../../helpers/seededRandom.ts'
 import { FIRST_GROUP } from '../production/definition.ts'
 import { IS_PRODUCTION, platform } from '../production/environment.ts'
-import { reportMemory, spawnServer } from '../production/servers.ts'
+import { LimitedLauncher, reportMemory } from '../production/servers.ts'
 import { type Findings, NoiseAttacker } from '../robustness/attackers.ts'
 import { FrameMaker } from '../robustness/frames.ts'
 import { type Damage, damageStore } from './damage.ts'
@@ -34,8 +32,6 @@ const exec = promisify(execFile)
 
 const POLL_MS = 25
 const CONNECT_TIMEOUT_MS = 1000
-/** A stopping leader hands over within its `shutdownGraceSeconds` of 35. */
-const STOP_TIMEOUT_MS = 60_000
 /** Size of a disk that is filled. */
 const SMALL_DISK = '256m'
 const FILLER = 'filler'
@@ -48,12 +44,8 @@ const DAMAGE = /(LMQ(?:10(?:25|28|30|31|32)|20(?:13|18|20|25|26))):/
 
 interface Node {
   name: string
-  child: ChildProcess | null
-  /** Resolves when all processes of its last start have closed their output. */
-  closed?: Promise<unknown>
   /** It was started and nobody has ended it. */
   wanted: boolean
-  output: WriteStream | null
   lastLines: string[]
   /** The codes of the lines about damage that it has logged since its last start. */
   damageCodes?: Set<string>
@@ -64,6 +56,8 @@ interface Node {
 /** The cluster's processes, each in a network namespace of its own. */
 export class Nodes {
   readonly links = new Links()
+  /** Each episode has its own, for its folder. */
+  launcher!: LimitedLauncher
   readonly #system: System
   readonly #root: string
   readonly #nodes = new Map<string, Node>()
@@ -105,17 +99,14 @@ export class Nodes {
     const names = [...members, ...NAME_SERVERS, ...(scales ? THIRD_BROKERS : [])]
     if (this.#nodes.size === 0) await this.#makeNodes(names)
     this.#positions = new Map()
-    for (const node of this.#nodes.values()) {
-      node.output?.end()
-      node.output = null
-      node.boots = 0
-    }
-    const certificates =
-      encrypted && !IS_PRODUCTION ? join(this.#root, `episode-${episode}`, 'certificates') : null
+    this.launcher = new LimitedLauncher(join(this.#root, `episode-${episode}`))
+    this.launcher.onOutput = (name, text) => this.#received(name, text)
+    for (const node of this.#nodes.values()) node.boots = 0
+    const certificates = encrypted && !IS_PRODUCTION ? this.launcher.path('certificates') : null
     if (certificates !== null)
       await writeMemberCertificates(platform.disk, certificates, BROKERS, false)
     for (const name of names) {
-      const directory = join(this.#root, `episode-${episode}`, name)
+      const directory = this.launcher.path(name)
       const store = join(directory, 'store')
       await mkdir(store, { recursive: true })
       this.#positions.set(name, {
@@ -135,16 +126,13 @@ export class Nodes {
   }
 
   /**
-   * Ends all nodes and takes their disks away. Only their output in `logs` and `out` stays. Rejects
-   * if a server has reached its memory limit.
+   * Ends all nodes and takes their disks away. Only their output in `logs` and `<name>.out` stays.
+   * Rejects if a server has reached its memory limit.
    */
   async close(): Promise<void> {
     await this.links.heal()
-    const names = [...this.#nodes.keys()]
-    // A broker that is still starting would outlive its supervisor, and write to its store.
-    for (const name of names) this.signal(name, 'SIGKILL')
-    await Promise.all(names.map(name => this.end(name, 'SIGKILL')))
-    await Promise.all([...this.#nodes.values()].map(node => node.closed))
+    for (const node of this.#nodes.values()) node.wanted = false
+    await this.launcher?.killAll()
     for (const store of this.#mounted) await exec('umount', [store])
     this.#mounted = []
     for (const { store } of this.#positions.values())
@@ -155,49 +143,27 @@ export class Nodes {
   /** Resolves when it accepts connections or has exited; see `ended`. */
   async start(name: string): Promise<void> {
     const node = this.#node(name)
-    if (node.child !== null) return
+    if (this.launcher.isRunning(name)) return
     const { program, args, env } = await this.#system.prepare(name, this.#positions)
     const position = this.#position(name)
-    node.output ??= createWriteStream(join(position.directory, 'out'), { flags: 'a' })
     // `ip netns exec` would hide /sys/fs/cgroup, where Node.js finds the limit for its heap.
     const argv = ['nsenter', `--net=/run/netns/${name}`, program, ...args]
-    const child = spawnServer(name, name.startsWith('ns') ? 'nameServers' : 'brokers', argv, {
-      stdio: ['ignore', 'pipe', 'pipe'],
-      // A group of its own: one with a stopped member gets SIGHUP when the shell that began it goes.
-      detached: true,
-      env: { ...process.env, ...env, ...bootOf(node) }
-    })
-    node.child = child
-    node.closed = new Promise(resolve => child.once('close', resolve))
+    this.launcher.launch(name, argv, { ...env, ...bootOf(node) })
     node.wanted = true
     node.damageCodes = new Set()
-    for (const stream of [child.stdout!, child.stderr!]) {
-      stream.setEncoding('utf8').on('data', (text: string) => this.#received(node, text))
-    }
-    child.once('exit', () => {
-      node.child = null
-    })
     const deadlineMs = this.nowMs() + this.#system.startTimeoutMs
-    while (node.child !== null && !(await responses(position.address, portOf(name)))) {
+    while (this.launcher.isRunning(name) && !(await responses(position.address, portOf(name)))) {
       if (this.nowMs() > deadlineMs) throw new Error(`${name} does not open its port`)
       await pause(POLL_MS)
     }
   }
 
   /** Resolves to the exit status when the process is gone; to null if it has none. */
-  async end(name: string, signal: 'SIGKILL' | 'SIGTERM'): Promise<number | null> {
-    const node = this.#node(name)
-    node.wanted = false
-    const { child } = node
-    if (child !== null) {
-      const gone = new Promise(resolve => child.once('exit', resolve))
-      child.kill(signal)
-      this.signal(name, 'SIGCONT')
-      const timer = setTimeout(() => child.kill('SIGKILL'), STOP_TIMEOUT_MS)
-      await gone
-      clearTimeout(timer)
-    }
-    return child?.exitCode ?? null
+  end(name: string, signal: 'SIGKILL' | 'SIGTERM'): Promise<number | null> {
+    this.#node(name).wanted = false
+    const ended = this.launcher.stop(name, signal)
+    this.signal(name, 'SIGCONT')
+    return ended
   }
 
   /** Gives each of two stopped nodes the other's address. */
@@ -208,18 +174,7 @@ export class Nodes {
 
   /** To all processes of the node: a broker has a supervisor. */
   signal(name: string, signal: NodeJS.Signals): void {
-    const pid = this.#node(name).child?.pid
-    try {
-      if (pid !== undefined) process.kill(-pid, signal)
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error // it has just ended
-    }
-  }
-
-  /** Kills a broker, but not its supervisor. */
-  crash(name: string): void {
-    const broker = brokerOf(this.#node(name).child?.pid ?? 0)
-    if (broker !== null) process.kill(broker, 'SIGKILL')
+    this.launcher.signalGroup(name, signal)
   }
 
   /** Returns the path of a file that keeps the broker from starting while it exists. */
@@ -229,7 +184,9 @@ export class Nodes {
 
   /** Nodes that should run and do not. */
   ended(): Record<string, string> {
-    const gone = [...this.#nodes.values()].filter(node => node.wanted && node.child === null)
+    const gone = [...this.#nodes.values()].filter(
+      node => node.wanted && !this.launcher.isRunning(node.name)
+    )
     return Object.fromEntries(gone.map(node => [node.name, node.lastLines.join('\n')]))
   }
 
@@ -330,19 +287,13 @@ export class Nodes {
     await this.links.open()
     for (const name of names) {
       await this.links.addNode(name)
-      this.#nodes.set(name, {
-        name,
-        child: null,
-        wanted: false,
-        output: null,
-        lastLines: [],
-        boots: 0
-      })
+      this.#nodes.set(name, { name, wanted: false, lastLines: [], boots: 0 })
     }
   }
 
-  #received(node: Node, text: string): void {
-    node.output?.write(text)
+  #received(name: string, text: string): void {
+    const node = this.#nodes.get(name)
+    if (node === undefined) return // a proxy or gateway
     const lines = text.split('\n').filter(line => line !== '')
     node.lastLines = [...node.lastLines, ...lines].slice(-LAST_WORDS_LINES)
     for (const line of lines) {
@@ -384,8 +335,4 @@ function responses(host: string, port: number): Promise<boolean> {
       socket.destroy()
     })
   })
-}
-
-function pause(ms: number): Promise<void> {
-  return new Promise(resolve => setTimeout(resolve, ms))
 }

@@ -1,12 +1,13 @@
 /** Starts both systems with the same settings. */
-import { rm, writeFile } from 'node:fs/promises'
+import { rm } from 'node:fs/promises'
 import { connect } from 'node:net'
 import { join } from 'node:path'
-import { Children, freePorts, makeDirectory, until } from '../../../bench/harness/system.ts'
+import { freePorts, makeDirectory, until } from '../../../bench/harness/system.ts'
 import { MASTER_CLUSTER, MASTER_NAME, RocketMqMaster } from '../../../bench/peers/rocketmqMaster.ts'
 import { createRealPlatform, silentLogger } from '../../../src/platform/index.ts'
 import { RequestCode, request } from '../../../src/protocol/index.ts'
 import { RemotingClient } from '../../../src/remoting/index.ts'
+import { Launcher, linesOf, nameServerSettings } from '../../helpers/launcher.ts'
 import type { Release } from './comparison.ts'
 
 export interface Addresses {
@@ -125,22 +126,13 @@ export async function startLedgerMq(
   changes: Readonly<Record<string, string>>
 ): Promise<Servers> {
   const directory = await makeDirectory('differential')
-  const children = new Children()
+  const launcher = new Launcher(directory)
   const port = await freePorts(10, PORTS_FROM + 20)
   const nameServer = `127.0.0.1:${port}`
   // The broker also takes ports next to its own.
   const proxyPort = port + 9
-  const start = async (program: string, option: string, text: string): Promise<void> => {
-    const file = join(directory, `${program}.conf`)
-    await writeFile(file, text)
-    children.spawn(`bin/${program}`, [option, file], `${file}.out`, { HOME: directory })
-  }
-  const lines = (settings: object): string =>
-    Object.entries(settings)
-      .map(([key, value]) => `${key}=${value}\n`)
-      .join('')
-
-  await start('mqnamesrv', '-c', lines({ listenPort: port, kvConfigPath: `${directory}/kv.json` }))
+  const env = { HOME: directory }
+  launcher.serve('namesrv', 'mqnamesrv', linesOf(nameServerSettings(port, directory)), env)
   await listening(port)
   const broker = {
     brokerClusterName: MASTER_CLUSTER,
@@ -151,12 +143,14 @@ export async function startLedgerMq(
     storePathRootDir: join(directory, 'store'),
     mappedFileSizeCommitLog: 67_108_864
   }
-  await start('mqbroker', '-c', lines({ ...broker, ...sharedSettings(release), ...changes }))
+  const settings = { ...broker, ...sharedSettings(release), ...changes }
+  launcher.serve('broker', 'mqbroker', linesOf(settings), env)
   const proxy = { namesrvAddr: nameServer, grpcServerPort: proxyPort, remotingListenPort: 0 }
-  if (hasProxy) await start('mqproxy', '-pc', JSON.stringify({ ...proxy, ...PROXY_SETTINGS }))
+  if (hasProxy)
+    launcher.serve('proxy', 'mqproxy', JSON.stringify({ ...proxy, ...PROXY_SETTINGS }), env)
   await Promise.all([registered(nameServer), hasProxy && listening(proxyPort)])
   const stop = async (): Promise<void> => {
-    await children.stop()
+    await launcher.stopAll()
     await rm(directory, { recursive: true, force: true })
   }
   return { nameServer, broker: `127.0.0.1:${port + 3}`, proxyPort, stop }

@@ -1,9 +1,9 @@
-import { execFileSync, spawn } from 'node:child_process'
-import { openSync } from 'node:fs'
+import { execFileSync } from 'node:child_process'
 import { appendFile, readFile, rename, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Admin, ClientError } from '../../../src/client/index.ts'
 import { type Balancer, balancerCommands, leaderAddressOf } from '../../deploy/leaderAddress.ts'
+import { Launcher } from '../../helpers/launcher.ts'
 import { sharedNowMs } from '../chaos/events.ts'
 import type { Links } from '../chaos/links.ts'
 import { Nodes } from '../chaos/nodes.ts'
@@ -85,12 +85,9 @@ export class Cluster {
       scales: options.scales
     })
     const { balancer, directory } = options
-    for (const [name, [program, ...args]] of balancer
-      ? balancerCommands(balancer, directory, BROKERS)
-      : []) {
-      const log = openSync(join(directory, `${name}.log`), 'w')
-      spawn(program!, args, { stdio: ['ignore', log, log] })
-    }
+    const launcher = new Launcher(directory)
+    for (const [name, argv] of balancer ? balancerCommands(balancer, directory, BROKERS) : [])
+      launcher.launch(name, argv)
     return new Cluster(options, nodes, nameServers)
   }
 
@@ -172,7 +169,7 @@ export class Cluster {
 
   /** Resolves to what the node has printed. */
   output(node: string): Promise<string> {
-    return readFile(this.#path(node, 'out'), 'utf8')
+    return readFile(this.nodes.launcher.path(`${node}.out`), 'utf8')
   }
 
   /** Restores disks and links. Nodes that were killed stay down. */
@@ -184,12 +181,9 @@ export class Cluster {
   async #termOf(node: string): Promise<number> {
     if (this.#options.system === 'ledgermq')
       return Number((await this.admin.brokers.raftStatus(this.address(node))).term)
-    const text = await readFile(this.#path(node, `store/dledger-${node}/currterm`), 'utf8')
+    const file = this.nodes.launcher.path(node, `store/dledger-${node}/currterm`)
+    const text = await readFile(file, 'utf8')
     return Number(/currTerm=(\d+)/.exec(text)![1])
-  }
-
-  #path(node: string, name: string): string {
-    return join(this.#options.directory, 'episode-1', node, name)
   }
 }
 

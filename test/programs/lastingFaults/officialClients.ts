@@ -1,7 +1,5 @@
 /** Rows with RocketMQ's own clients and their default settings. They need a JDK 17 and Maven. */
 import { spawn } from 'node:child_process'
-import { once } from 'node:events'
-import process from 'node:process'
 import { createInterface } from 'node:readline'
 import { sharedNowMs } from '../chaos/events.ts'
 import { pause } from '../chaos/topics.ts'
@@ -68,11 +66,10 @@ async function startJava(cluster: Cluster, version: string): Promise<LastingFaul
 }
 
 async function startGrpc(cluster: Cluster): Promise<LastingFault> {
-  const proxy = spawn('bin/mqproxy', ['-n', cluster.nameServers], {
-    env: { ...process.env, HOME: cluster.directory }
-  })
-  await once(proxy.stdout, 'data')
-  proxy.stdout.resume()
+  const { launcher } = cluster.nodes
+  launcher.launch('proxy', ['bin/mqproxy', '-n', cluster.nameServers], { HOME: cluster.directory })
+  if (!(await launcher.says('proxy', 'startup successfully')))
+    throw new Error(launcher.output('proxy'))
   const sentMs = new Map<string, number>()
   const receivedMs = new Map<string, number>()
   let failed = 0

@@ -1,16 +1,14 @@
 /** The processes of the run in real time: those of the chaos test, a proxy and both gateways. */
-import { type ChildProcess, execFileSync } from 'node:child_process'
-import { appendFileSync, cpSync, mkdirSync, openSync, rmSync, writeFileSync } from 'node:fs'
+import { execFileSync } from 'node:child_process'
+import { appendFileSync, cpSync, rmSync } from 'node:fs'
 import { readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import process from 'node:process'
 import { Level } from 'level'
 import { Nodes } from '../chaos/nodes.ts'
 import { BROKERS, openSystem, SECOND_BROKERS, type System } from '../chaos/systems.ts'
 import { populate } from '../production/contents.ts'
 import { INNER } from '../production/definition.ts'
 import { IS_PRODUCTION, SERVER_ENV } from '../production/environment.ts'
-import { spawnServer } from '../production/servers.ts'
 import { type Usage, usageAt } from './probe.ts'
 import type { GatewayPorts } from './protocols.ts'
 import type { Values } from './samples.ts'
@@ -31,9 +29,9 @@ const PROXY = {
   ...(IS_PRODUCTION && { innerClientAuthenticationCredentials: JSON.stringify(INNER) })
 }
 const GATEWAYS = {
-  proxy: ['mqproxy', '-pc', JSON.stringify(PROXY)],
-  mqtt: ['mqmqtt', '-c', `mqttPort=${PORTS.mqtt}\nmqttTlsPort=0\nmqttWebSocketPort=0\n${ACCOUNT}`],
-  amqp: ['mqamqp', '-c', `amqpPort=${PORTS.amqp}\n${ACCOUNT}`]
+  proxy: ['mqproxy', JSON.stringify(PROXY)],
+  mqtt: ['mqmqtt', `mqttPort=${PORTS.mqtt}\nmqttTlsPort=0\nmqttWebSocketPort=0\n${ACCOUNT}`],
+  amqp: ['mqamqp', `amqpPort=${PORTS.amqp}\n${ACCOUNT}`]
 } as const
 
 export class Servers {
@@ -42,7 +40,6 @@ export class Servers {
   /** Client addresses by member. */
   readonly addresses = new Map<string, string>()
   readonly #root: string
-  readonly #gateways = new Map<string, ChildProcess>()
 
   private constructor(system: System, root: string) {
     this.#root = root
@@ -67,7 +64,10 @@ export class Servers {
       execFileSync('mount', ['-o', `remount,size=${diskMb}m`, servers.#store(name)])
     // Each round of the load has topics and groups with new names.
     if (IS_PRODUCTION) await populate(nameServers, ['Topic:*', 'Group:*'])
-    for (const name of Object.keys(GATEWAYS)) servers.#startGateway(name as keyof typeof GATEWAYS)
+    for (const [name, [program, config]] of Object.entries(GATEWAYS)) {
+      const env = { ...servers.#probed(name), NAMESRV_ADDR: nameServers }
+      servers.nodes.launcher.serve(name, program, config, env)
+    }
     return servers
   }
 
@@ -77,8 +77,8 @@ export class Servers {
 
   /** Returns the processes that have ended by themselves. */
   ended(): string[] {
-    const gateways = [...this.#gateways].filter(([, child]) => child.exitCode ?? child.signalCode)
-    return [...Object.keys(this.nodes.ended()), ...gateways.map(([name]) => name)]
+    const gateways = Object.keys(GATEWAYS).filter(name => !this.nodes.launcher.isRunning(name))
+    return [...Object.keys(this.nodes.ended()), ...gateways]
   }
 
   /** Measures the files of a member. */
@@ -106,23 +106,6 @@ export class Servers {
     } finally {
       await state.close()
     }
-  }
-
-  #startGateway(name: keyof typeof GATEWAYS): void {
-    const [program, option, settings] = GATEWAYS[name]
-    const directory = join(this.#root, name)
-    mkdirSync(directory, { recursive: true })
-    writeFileSync(join(directory, 'conf'), settings)
-    const output = openSync(join(directory, 'out'), 'a')
-    const args = [option, join(directory, 'conf'), '-n', this.nameServers]
-    const env = { ...process.env, ...this.#probed(name), LEDGERMQ_LOG_DIR: directory }
-    this.#gateways.set(
-      name,
-      spawnServer(name, name === 'proxy' ? 'proxies' : name, [`bin/${program}`, ...args], {
-        env,
-        stdio: ['ignore', output, output]
-      })
-    )
   }
 
   #probed(name: string): Record<string, string> {

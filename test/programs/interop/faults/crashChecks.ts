@@ -48,7 +48,7 @@ export async function checkCrash(cluster: Cluster): Promise<Record<string, boole
   await writeFile(nodes.holdFile(leader), '')
   // Nobody wins the election while this follower is suspended.
   nodes.signal(follower, 'SIGSTOP')
-  nodes.crash(leader)
+  nodes.launcher.crash(leader)
   // A plain cluster has no other group to which keys could move.
   const routes = IS_PRODUCTION && {
     "routes keep an ordered topic's queues writable during an election": await staysInRoute(cluster)

@@ -103,7 +103,7 @@ export const FAULTS: readonly Fault[] = [
     deliveryMsMax: 3000,
     check: checkCrash,
     async inject(cluster, leader) {
-      cluster.nodes.crash(leader)
+      cluster.nodes.launcher.crash(leader)
       await cluster.until('the restart', async () =>
         (await cluster.output(leader)).includes('Restarting it')
       )

@@ -1,7 +1,5 @@
-import { appendFileSync, openSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import process from 'node:process'
 import { JAVA_17_FLAGS } from '../../../../bench/peers/rocketmq.ts'
 import {
   BROKERS,
@@ -22,7 +20,6 @@ import {
 } from '../../production/contents.ts'
 import { CLUSTER, INNER, OPERATOR } from '../../production/definition.ts'
 import { APPLICATION, CLIENTS_CA, IS_PRODUCTION, SERVER_ENV } from '../../production/environment.ts'
-import { spawnServer } from '../../production/servers.ts'
 import { Applications, START_MS } from './applications.ts'
 import { type Client, isOrdered, type Kind, topicOf } from './clients.ts'
 import type { Fault } from './faults.ts'
@@ -172,21 +169,12 @@ async function startProxy(cluster: Cluster, fault: Fault): Promise<void> {
         'org.apache.rocketmq.proxy.ProxyStartup'
       ]
     : ['bin/mqproxy']
-  const log = openSync(join(directory, 'proxy.log'), 'w')
+  const { launcher } = cluster.nodes
   const home = fault.isRocketMq ? { ROCKETMQ_HOME: directory } : { HOME: directory }
   // RocketMQ's proxy exits if it finds no master.
   await cluster.until('the proxy', () => {
-    const proxy = spawnServer('proxy', 'proxies', [...argv, '-pc', file, '-n', nameServers], {
-      stdio: ['ignore', 'pipe', log],
-      env: { ...process.env, ...home, ...SERVER_ENV }
-    })
-    return new Promise<boolean>(resolve => {
-      proxy.once('exit', () => resolve(false))
-      proxy.stdout!.on('data', (text: Buffer) => {
-        appendFileSync(log, text)
-        if (text.includes('startup successfully')) resolve(true)
-      })
-    })
+    launcher.launch('proxy', [...argv, '-pc', file, '-n', nameServers], { ...home, ...SERVER_ENV })
+    return launcher.says('proxy', 'startup successfully')
   })
 }
 

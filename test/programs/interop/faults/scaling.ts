@@ -53,7 +53,7 @@ async function killLeader(cluster: Cluster, group: string): Promise<void> {
   await cluster.until('the output of mqadmin', async () => printed() > before)
   const leader = await leaderOf(cluster, group)
   record(cluster, `kill ${leader}`)
-  cluster.nodes.crash(leader)
+  cluster.nodes.launcher.crash(leader)
 }
 
 /** Runs a command of mqadmin until it succeeds, as an operator would after a failover. */
