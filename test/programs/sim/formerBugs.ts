@@ -127,7 +127,7 @@ export const FORMER_BUGS: readonly Mutant[] = [
   undone(
     'P22',
     'a delivered message is recalled after a clock step',
-    'broker/schedule/timerService',
+    'broker/features/timers/timerService',
     [
       'broker/features/timers/timedDeliveries',
       'dueMs <= storeClock.maxStoreTimeMs()',
