@@ -82,6 +82,8 @@ export class Machine {
     }
     this.disk = new MemoryDisk({ seed: random.below(2 ** 32), defer, killedAt: 'page' })
     this.disk.shownBytes = SHOWN_DISK_BYTES
+    // Its 384 KiB do not shrink with the simulated disks, and would span both of their watermarks.
+    this.disk.uncountedPath = '/store/raft/journal'
     this.disk.hook = ({ kind, path }) => {
       if (kind === 'read' && path.includes('/raft/data/')) this.logReads += 1
       return kind === 'sync' ? this.#sync(settings.syncMs, this.#isOfRoll(path)) : undefined

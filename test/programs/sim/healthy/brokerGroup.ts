@@ -33,11 +33,7 @@ export class BrokerGroup {
     this.hostName = this.name
     this.machines = cluster.brokerMachines[index]!
     this.members = this.machines.slice(0, size)
-    for (const { disk } of this.machines) {
-      disk.shownBytes = DISK_BYTES
-      // Its 384 KiB do not shrink with the disk, and would span both watermarks.
-      disk.uncountedPath = '/store/raft/journal'
-    }
+    for (const { disk } of this.machines) disk.shownBytes = DISK_BYTES
   }
 
   get leader(): Machine | undefined {
