@@ -15,6 +15,7 @@ export const ADVANCE_MS = 20_000
 const CLEAR_MS = 15_000
 
 interface Period {
+  readonly fromMs: number
   readonly cause: Cause
   /** A broker group, an address or a consumer group; empty for the whole cluster. */
   readonly subject: string
@@ -87,7 +88,8 @@ export class Availability {
 
   /** Declares a cause. Returns the function that ends it. */
   begin(cause: Cause, subject = ''): () => void {
-    const period = { cause, subject, untilMs: Number.POSITIVE_INFINITY }
+    const fromMs = this.#scheduler.nowMs
+    const period = { cause, subject, fromMs, untilMs: Number.POSITIVE_INFINITY }
     this.#periods.push(period)
     return () => {
       period.untilMs = Math.min(period.untilMs, this.#scheduler.nowMs + AFTERMATH_MS[cause])
@@ -113,7 +115,7 @@ export class Availability {
     const isPast = condition in PAST_CAUSES_OF
     const causes = PAST_CAUSES_OF[condition] ?? CAUSES_OF[condition] ?? []
     const found = this.#periods.filter(
-      ({ cause, untilMs }) => causes.includes(cause) && (isPast || nowMs <= untilMs + CLEAR_MS)
+      each => causes.includes(each.cause) && (isPast || nowMs <= this.#lastMs(each) + CLEAR_MS)
     )
     const blameless = details
       .split(/[^\w-]+/)
@@ -180,6 +182,14 @@ export class Availability {
   /** Returns the time from which a broker group must serve again. */
   recoveredMs(brokerName: string): number {
     return Math.max(this.#endOf('outage', brokerName), this.#endOf('failover', brokerName))
+  }
+
+  /** Returns when a period ends. A consumer that starts in an outage reads its backlog after it. */
+  #lastMs({ cause, untilMs }: Period): number {
+    if (cause !== 'backlog') return untilMs
+    const startMs = untilMs - AFTERMATH_MS.backlog
+    const outages = this.#periods.filter(each => each.cause === 'outage' && each.fromMs <= startMs)
+    return Math.max(untilMs, ...outages.map(each => each.untilMs))
   }
 
   /** Returns when the effects of a cause end; -Infinity if it has never occurred. */
