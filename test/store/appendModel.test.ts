@@ -387,10 +387,10 @@ t.test('a stop proposes a batch that waits for other senders at once', async t =
   node.commit()
   const last = new Waiter()
   store.append(ofSize(100), last)
-  t.equal(node.propose(), 0)
+  t.equal(node.propose(false), 0)
   const stopped = store.stop()
   await new Promise(resolve => setImmediate(resolve))
-  t.equal(node.propose(), 1)
+  t.equal(node.propose(false), 1)
   node.commit()
   await stopped
   t.equal(last.result, 'stored')
