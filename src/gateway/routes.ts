@@ -1,4 +1,5 @@
 import {
+  isRejection,
   type MessageQueue,
   NameServerAdmin,
   queueKey,
@@ -8,6 +9,7 @@ import {
 } from '../client/index.ts'
 import { type Backend, ITSELF } from '../client/parts.ts'
 import { PeriodicTask, pause, reasonOf } from '../platform/index.ts'
+import { ResponseCode } from '../protocol/index.ts'
 
 /** Interval at which missing topics are polled, ms. */
 const POLL_MS = 500
@@ -232,8 +234,12 @@ export class FollowedTopic {
         return await attempt
       } catch (error) {
         if (isClosed()) return
-        const reason = reasonOf(error)
-        logger.warn('LMQ6108: A topic cannot be read, retrying', { topic: this.#topic, reason })
+        const isDenied = isRejection(error, ResponseCode.NO_PERMISSION)
+        logger.warn('LMQ6108: A topic cannot be read, retrying', {
+          topic: this.#topic,
+          reason: reasonOf(error),
+          ...(isDenied ? { settings: 'accessKey and secretKey' } : {})
+        })
         await pause(platform.clock, RETRY_MS)
         if (isClosed()) return
       }

@@ -3,6 +3,7 @@
  * deleted-lines [PATTERN]`. The start or `mqadmin check` must name the line, or nothing may change.
  * Needs root, iproute2 and procps.
  */
+
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -10,6 +11,7 @@ import process from 'node:process'
 import type { Test } from 'tap'
 import { isInside } from '../chaos/isolation.ts'
 import { Cluster, runWithArchive } from './cluster.ts'
+import { STARTED } from './hosts.ts'
 import { until } from './machines.ts'
 
 if (!isInside()) process.exit(await runWithArchive())
@@ -70,7 +72,9 @@ async function restart(service: string, isFirstStart: boolean): Promise<void> {
 /** Resolves to the lines of the start's problems, or of `check`, that have one of these names. */
 async function complaint(service: string, names: readonly string[]): Promise<string> {
   return await until(`a complaint about ${names[0]}`, async () => {
-    const isUp = await machine.hasStarted(service)
+    // A gateway that the brokers deny warns, and starts once they allow it.
+    const sign = new RegExp(`${STARTED.source}| WARN .*${names[0]}`)
+    const isUp = await machine.hasStarted(service, sign)
     const lines = machine.journal(service).split('\n')
     const problems = lines.filter(line => (isUp ? / (WARN|ERROR) / : /^(?!.* INFO )/).test(line))
     const naming = (all: string[]) => all.find(line => names.some(name => line.includes(name)))

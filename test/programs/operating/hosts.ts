@@ -17,7 +17,7 @@ const OWN_PATHS = ['/etc', '/opt', '/var/lib', '/usr/local/sbin']
 const SYSTEM_PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin'
 /** Where `systemctl.sh` keeps the services' process ids and output. */
 const UNITS = '/var/lib/units'
-const STARTED = /boot success|dashboard is at|startup successfully|gateway is up/
+export const STARTED = /boot success|dashboard is at|startup successfully|gateway is up/
 
 /** Scripts run in `/home` below `root`, with the programs of the release archive. */
 export class Host extends Machine {
@@ -69,9 +69,9 @@ export class Host extends Machine {
   }
 
   /** Resolves to true when a service has started, and to false if it has ended instead. */
-  async hasStarted(service: string): Promise<boolean> {
+  async hasStarted(service: string, sign = STARTED): Promise<boolean> {
     const hasEnded = (): boolean => !isRunning(this.servers().get(service)!)
-    await until(service, async () => hasEnded() || STARTED.test(this.journal(service)))
+    await until(service, async () => hasEnded() || sign.test(this.journal(service)))
     return !hasEnded()
   }
 
