@@ -47,6 +47,8 @@ const cluster = await Cluster.open(directory)
 const members = cluster.machines.slice(0, 3)
 const [machine] = cluster.machines
 await cluster.setUp({ '-d prod': '-d prod -c Shop --with proxy,mqtt,amqp' })
+// A gateway whose topic exists gets further before it is denied.
+await machine.hasStarted('mqtt')
 // Only the first machine's gateways take part, each in its own tests.
 for (const each of members) await each.kill('proxy', 'mqtt', 'amqp', 'console')
 
