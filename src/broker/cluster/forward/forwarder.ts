@@ -23,6 +23,7 @@ import { APPEND_TIMEOUT_MS_MAX, QuotaUsage } from '../../../store/index.ts'
 import { respondTo, shareOwnerOf } from '../../core/caller.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
+import { memberKeyOf } from '../../core/members/keys.ts'
 import { isNotLeaderResponse, wrapForwarded } from '../../core/members/mark.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
 import { offsetWithoutLeader } from '../../metadata/offsets/index.ts'
@@ -36,6 +37,7 @@ type Needs = Pick<
   | 'config'
   | 'store'
   | 'members'
+  | 'secrets'
   | 'limits'
   | 'server'
   | 'consumeHooks'
@@ -426,6 +428,8 @@ export class Forwarder {
     const { writeProblem } = this.#broker.admission
     if (writeProblem !== null) return writeProblem
     const { leaderId } = this.#broker.store.raft
+    if (leaderId !== null && memberKeyOf(this.#broker.secrets) === '')
+      return `this broker has not yet copied its group's log, and cannot forward to ${leaderId}. Try again`
     return leaderId === null
       ? `this broker has known no leader for ${Math.round(this.#trackLeader())} ms. Try again, and start a majority of its group`
       : `the leader ${leaderId} is unreachable, busy or handing over. Try again`
