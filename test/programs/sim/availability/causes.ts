@@ -10,7 +10,10 @@ export const AFTERMATH_MS = {
   deposed: 35_000,
   /** Most members of a group are down. */
   outage: 10_000,
-  /** A member of a group has lost its store, and must be added again. */
+  /**
+   * A member of a group has lost its store, and must be added again. It forwards nothing until it
+   * has the group's key. Its subject is its address.
+   */
   memberWiped: 10_000,
   /** A single broker has started with an empty store. */
   storeLost: 0,

@@ -43,6 +43,34 @@ t.test("a broker's own condition excuses no send", async t => {
   t.notOk(isExcused('a'))
 })
 
+// Seed 3200006116: a former leader returns with an empty disk, and a route still leads to it.
+t.test('a wiped member may reject a send, but no other member', async t => {
+  const { clock, checker, violations } = setUp()
+  const failure = { callMs: 0, brokerNames: ['a'], reason: 'code 14' }
+  checker.happened('memberWiped', 'n1')
+  checker.failed({ ...failure, rejectedAt: 'n1' })
+  t.strictSame(violations, [])
+  checker.failed({ ...failure, rejectedAt: 'n0' })
+  clock.nowMs = AFTERMATH_MS.memberWiped + 1
+  checker.failed({ ...failure, callMs: clock.nowMs, rejectedAt: 'n1' })
+  t.equal(violations.length, 2)
+})
+
+// Seed 3200006217: the group loses its majority 2 s after a consumer has begun its backlog.
+t.test('a backlog that an outage interrupts lasts until that has ended', async t => {
+  const { clock, checker, violations } = setUp()
+  checker.happened('backlog', 'billing')
+  clock.nowMs = 2_000
+  const end = checker.begin('outage', 'a')
+  clock.nowMs = 60_000
+  end()
+  checker.raised('n0', 'backlogHoldsLog', 'T (billing)')
+  t.strictSame(violations, [])
+  clock.nowMs += 60_000
+  checker.raised('n0', 'backlogHoldsLog', 'T (billing)')
+  t.equal(violations.length, 1)
+})
+
 t.test('a consumer must advance in each queue', async t => {
   const { clock, checker, violations } = setUp()
   const consumer = new Progress('billing', () => true)

@@ -141,6 +141,8 @@ export class Availability {
     else if (unreachable.length > 0 && unreachable.every(had('memberDown')))
       this.count('send failed at a dead address')
     else if (had('deposed')(rejectedAt)) this.count('send failed at a deposed leader')
+    else if (rejectedAt !== '' && had('memberWiped')(rejectedAt))
+      this.count('send failed at a wiped member')
     else if (had('limit')('')) this.count('send failed at a configured limit')
     else this.#fail(`a valid send fails, although a majority is healthy: ${reason}`)
   }
@@ -184,11 +186,10 @@ export class Availability {
     return Math.max(this.#endOf('outage', brokerName), this.#endOf('failover', brokerName))
   }
 
-  /** Returns when a period ends. A consumer that starts in an outage reads its backlog after it. */
+  /** Returns when a period ends. An outage keeps a consumer from reading its backlog. */
   #lastMs({ cause, untilMs }: Period): number {
     if (cause !== 'backlog') return untilMs
-    const startMs = untilMs - AFTERMATH_MS.backlog
-    const outages = this.#periods.filter(each => each.cause === 'outage' && each.fromMs <= startMs)
+    const outages = this.#periods.filter(each => each.cause === 'outage' && each.fromMs <= untilMs)
     return Math.max(untilMs, ...outages.map(each => each.untilMs))
   }
 

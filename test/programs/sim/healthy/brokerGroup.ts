@@ -86,8 +86,11 @@ export class BrokerGroup {
     member.disk.wipe()
     member.state.wipe()
     const { availability } = this.#cluster
-    availability.happened(this.members.length > 1 ? 'memberWiped' : 'storeLost')
-    if (this.members.length === 1) availability.forget(this.name)
+    if (this.members.length > 1) availability.happened('memberWiped', addressOf(member))
+    else {
+      availability.happened('storeLost')
+      availability.forget(this.name)
+    }
   }
 
   /** Names a single broker without a store after its host. The former name never returns. */
