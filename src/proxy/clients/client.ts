@@ -7,6 +7,7 @@ import {
 import { MemoryReservation, Mutex, reasonOf } from '../../platform/index.ts'
 import { CallPool } from '../grpc/callMemory.ts'
 import type { TelemetryStream } from '../handlers.ts'
+import type { Rotation } from '../receive/rotation.ts'
 import type { Draft, TelemetryCommand } from '../wire/index.ts'
 import type { ClientProfile, ConsumerProfile } from './clientProfile.ts'
 
@@ -31,6 +32,8 @@ export class ProxyClient {
   readonly instance: ClientInstance
   /** The last response by topic and broker group, until the client's next request there. */
   readonly lastResponses = new Map<string, LastResponse>()
+  /** The order in which it reads the broker groups, by topic. */
+  readonly rotations = new Map<string, Rotation>()
   /**
    * Producer groups, named after its topics: the broker sends a transaction check to any producer
    * of that topic.

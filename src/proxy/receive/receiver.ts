@@ -6,6 +6,7 @@ import {
   pause,
   pop,
   popLite,
+  popNotification,
   type Requester,
   type Subscription
 } from '../../client/parts.ts'
@@ -34,10 +35,9 @@ import type { Deliveries, Owner } from './deliveries.ts'
 import { invisibleMsOf, pollingMs } from './polling.ts'
 import { readReceipt, receiptText } from './receipts.ts'
 import { RELEASED_MS, type Renewals } from './renewals.ts'
+import { Rotation } from './rotation.ts'
 import { checkConsumer, readableBrokers } from './sources.ts'
 
-/** How long each of several broker groups is polled, ms. */
-const ROUND_MS = 500
 /** Delay before a broker group without a leader, or with a changing one, is polled again, ms. */
 const PAUSE_MS = 100
 /**
@@ -49,7 +49,7 @@ const OUTAGE_MS = 5_000
 /** A validated ReceiveMessage request. */
 interface ValidatedRequest {
   readonly owner: Owner
-  /** Broker groups to poll, round robin. */
+  /** Broker groups to poll; see `readableBrokers`. */
   readonly brokerNames: readonly string[]
   readonly subscription: Subscription
   readonly messages: number
@@ -73,7 +73,7 @@ interface Delivered {
 }
 
 /**
- * Handles ReceiveMessage: polls one broker group for messages of one topic, from all of its queues.
+ * Handles ReceiveMessage: returns messages of one topic, from all queues of one broker group.
  */
 export class Receiver {
   readonly #context: ProxyContext
@@ -103,14 +103,12 @@ export class Receiver {
       throw new CallRejection(Code.TOO_MANY_REQUESTS, 'too many unacknowledged messages')
     const isLite = liteParentOf(settings) !== null
     const isPush = request.autoRenew || known?.isPush === true
+    const brokerName = request.messageQueue?.broker?.name ?? ''
     const requested = {
       owner: { group, topic, user: account },
       invisibleMs: invisibleMsOf(request),
       subscription: subscriptionOf(topic, request.filterExpression, this.#deliveries.nowMs()),
-      brokerNames: await readableBrokers(backend, topic, request.messageQueue?.broker?.name ?? '', {
-        isPush,
-        isLite
-      }),
+      brokerNames: await readableBrokers(backend, topic, brokerName, isPush),
       messages: Math.min(RECEIVE_BATCH, Math.max(1, request.batchSize)),
       isOrderly: settings.consumeMessageOrderly,
       attemptId: request.attemptId || backend.platform.random.bytes(12).toString('hex'),
@@ -129,13 +127,11 @@ export class Receiver {
       this.#renewals.release(call.clientId, last.receipts)
     const isGone = (): boolean => call.gone.aborted
     const pops = new BoundedPop(backend.platform.clock, memory, client.receivedBytes, isGone)
-    const popped = await this.#poll(
-      client.instance.actingFor(account),
-      requested,
-      waitMs,
-      call,
-      pops
-    )
+    const rotation = client.rotations.get(topic) ?? new Rotation(backend.platform.clock)
+    client.rotations.set(topic, rotation)
+    if (!isLite) rotation.recordName(brokerName, requested.brokerNames)
+    const instance = client.instance.actingFor(account)
+    const popped = await this.#poll(instance, requested, waitMs, call, pops, rotation)
     const bytes = popped.reduce((sum, { storeSizeBytes }) => sum + storeSizeBytes, 0)
     client.receivedBytes = bytes
     if (popped.length === 0) return this.#emptyResponse('no new message')
@@ -165,16 +161,21 @@ export class Receiver {
     requested: ValidatedRequest,
     waitMs: number,
     call: Call,
-    pops: BoundedPop
+    pops: BoundedPop,
+    rotation: Rotation
   ): Promise<PoppedMessage[]> {
     const { clock } = instance.platform
     const { owner, brokerNames, subscription, isOrderly, attemptId, invisibleMs } = requested
     const options = { group: owner.group, popFrom: 'last', orderly: isOrderly } as const
     const endMs = clock.monotonicMs() + waitMs
     let failingSinceMs: number | null = null
-    for (let round = 0; ; round++) {
-      const brokerName = brokerNames[round % brokerNames.length]!
-      const roundMs = brokerNames.length === 1 ? waitMs : ROUND_MS
+    const probe = (brokerName: string): Promise<boolean> =>
+      popNotification(instance, options, { topic: owner.topic, brokerName }, 0, {
+        clientId: call.clientId
+      })
+    const next = () => rotation.next(brokerNames, requested.isLite ? null : probe)
+    for (let round = next(); ; ) {
+      const { brokerName, roundMs } = round
       const startMs = clock.monotonicMs()
       try {
         const target = { topic: owner.topic, brokerName }
@@ -192,7 +193,10 @@ export class Receiver {
             ? popLite(instance, consumer, target, { ...popRequest, ...limits })
             : pop(instance, options, target, { ...popRequest, ...limits })
         )
-        if (messages.length > 0) return messages
+        if (messages.length > 0) {
+          rotation.recordMessages(brokerName)
+          return messages
+        }
         failingSinceMs = null
       } catch (error) {
         // The client terminated while it waited.
@@ -203,8 +207,12 @@ export class Receiver {
         if (!isFailoverError(error) || (isOver && isOutage)) throw rejectionOfPop(error)
       }
       if (call.gone.aborted || clock.monotonicMs() + PAUSE_MS >= endMs) return []
-      await pause(clock, PAUSE_MS)
+      const isEarly = clock.monotonicMs() + PAUSE_MS < startMs + roundMs
+      if (failingSinceMs !== null || isEarly) await pause(clock, PAUSE_MS)
       if (failingSinceMs !== null) await instance.routes.refresh(owner.topic).catch(() => null)
+      // Only the same group's next leader can repeat a response that was lost.
+      const isElecting = failingSinceMs !== null && clock.monotonicMs() < failingSinceMs + OUTAGE_MS
+      if (!isElecting || requested.isLite) round = next()
     }
   }
 

@@ -30,25 +30,25 @@ export async function checkConsumer(
 }
 
 /**
- * Returns the named broker group, or else any from which the topic can be read. A simple consumer
- * polls one group at a time, so it gets one that has a leader.
+ * Returns the broker groups to read, beginning with the named one if possible. A push consumer gets
+ * only one, because it has a call for each. A simple consumer gets all that have a leader: lite
+ * clients name only the first group, and Rust's never renews its route.
  */
 export async function readableBrokers(
   { routes, platform }: Backend,
   topic: string,
-  requested: string,
-  { isPush, isLite }: { isPush: boolean; isLite: boolean }
+  named: string,
+  isPush: boolean
 ): Promise<readonly string[]> {
-  let names = readable(await routes.get(topic), topic)
-  if (!names.includes(requested)) names = readable(await routes.refresh(topic), topic)
+  const route = await routes.get(topic)
+  let names = readable(route, topic)
+  if (!names.includes(named))
+    names = readable(await routes.refresh(topic).catch(() => route), topic)
   if (names.length === 0) throw new CallRejection(Code.FORBIDDEN, 'no readable queue')
-  if (!isPush) {
-    // Its client names the first broker group only.
-    if (isLite) return [...new Set(names)]
-    const withLeader = names.filter(name => leaderAddress(routes.broker(name)) !== null)
-    if (withLeader.length > 0) names = withLeader
-  }
-  return [names.includes(requested) ? requested : names[platform.random.below(names.length)]!]
+  const withLeader = names.filter(name => leaderAddress(routes.broker(name)) !== null)
+  const best = isPush || withLeader.length === 0 ? names : withLeader
+  const first = best.includes(named) ? named : best[platform.random.below(best.length)]!
+  return isPush ? [first] : [...new Set([first, ...best])]
 }
 
 function readable(route: TopicRoute | null, topic: string): string[] {
