@@ -414,7 +414,7 @@ export class KeyDispatcherPool {
     failures: number,
     failure: Failure | null
   ): Promise<void> {
-    const { groups, stats } = this.#broker
+    const { groups, stats, quotas } = this.#broker
     const message = decodeStoredMessage(stored)
     const copy = await this.#term.get(FailedMessages).copyOf({
       ...{ group: await groups.ensure(group), message, failure, isAbandoned: true },
@@ -422,6 +422,8 @@ export class KeyDispatcherPool {
     })
     if (copy === null) return
     if ('remark' in copy) throw new Error(`the dead letter was rejected: ${copy.remark}`)
+    const overQuota = quotas.retryRejection(group, stored.length, 'retry')
+    if (overQuota !== null) throw new Error(overQuota.remark)
     const outcome = await this.#term.append([copy.input], { payer: { group } })
     if (!outcome.stored) throw new Error(`the dead letter was not stored: ${outcome.reason}`)
     stats.put(copy.input.topic, copy.input.queueId, 1, storedBytes(copy.input))

@@ -42,6 +42,8 @@ const TOTAL_BURST_BYTES_MIN = 16 * 1_048_576
 const TOTAL_BYTES_PER_MS_MIN = 1
 /** Copies and commands are a flood if they go on although reads must wait this long, ms. */
 const COMMAND_DEBT_MS_MAX = 60_000
+/** Retries and dead letters wait while they are this far ahead of their rate, ms: 2 MiB. */
+const RETRY_DEBT_MS_MAX = 8_000
 
 /** A quota, or the share of the disk that applies without one. */
 export type RejectedBy = QuotaKind | 'disk'
@@ -161,8 +163,10 @@ export class AccountUsage {
   mayOverdraw(kind: Overdraft, bytes: number): boolean {
     // A client can send messages back, or lock queues, without the reads that would slow it.
     if (this.#debtMs('total') > this.#host.retentionMs()) return false
+    // Its own size does not count, so that a message of any size is stored in the end.
+    if (kind === 'retry') return this.#debtMs(kind) <= RETRY_DEBT_MS_MAX
     const moreMs = (bytes * 1_000) / OVERDRAFT_BYTES_PER_SECOND[kind]
-    return kind === 'retry' || this.#debtMs(kind) + moreMs <= COMMAND_DEBT_MS_MAX
+    return this.#debtMs(kind) + moreMs <= COMMAND_DEBT_MS_MAX
   }
 
   /** Counts bytes beyond its storage quota or its share of the disk, which delay its reads. */

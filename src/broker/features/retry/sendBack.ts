@@ -113,7 +113,6 @@ async function sendBack(
   if (!properties.has(MessageProperty.INNER_MULTI_DISPATCH) && !broker.topics.find(topic)?.mapping)
     caller.onFound?.({ topic, queueId, queueOffset })
   const usage = broker.quotas.of(caller.account)
-  usage?.read(groupName, bytes.length)
   // Its worker may not have learned of the abort.
   const abort = abortFailure(broker.store.tables, groupName, message.physicalOffset)
   const failure = abort ?? failureIn(header)
@@ -181,11 +180,15 @@ async function putBack(
   const { groupName, retryQueueNums } = back.group
   const mayOverdraw = isFirst && !back.isDeferred && back.failures <= OVERDRAFT_RETRIES_MAX + 1
   const overdraft = mayOverdraw ? 'retry' : undefined
-  // Another account may have used the group while this request waited.
-  const becomePayer = () => back.usage && broker.quotas.storage?.usesGroup(back.usage, groupName)
-  becomePayer()
-  const overQuota = broker.quotas.retryRejection(groupName, back.bytes.length, overdraft)
+  const checkQuota = () => {
+    // Another account may have used the group while this request waited.
+    if (back.usage !== null) broker.quotas.storage?.usesGroup(back.usage, groupName)
+    return broker.quotas.retryRejection(groupName, back.bytes.length, overdraft)
+  }
+  const overQuota = checkQuota()
   if (overQuota !== null) return quotaResponse(overQuota)
+  // A send-back that waits is repeated, which must not use up the account's reads.
+  back.usage?.read(groupName, back.bytes.length)
   const queues = Math.max(1, retryQueueNums)
   const retry = await broker.topics.ensureRetry(groupName, queues, back.unitMode === true)
   if ((retry.perm & TopicPerm.write) === 0 && !isLastResort(back))
@@ -200,7 +203,9 @@ async function putBack(
     awaitsDeletion(broker.store, back.bytes)
   if (copy === null || isDeleted) return response(ResponseCode.SUCCESS)
   if ('remark' in copy) return response(copy.code, copy.remark)
-  becomePayer()
+  // Concurrent send-backs have all passed the first check before any was charged.
+  const overQuotaNow = checkQuota()
+  if (overQuotaNow !== null) return quotaResponse(overQuotaNow)
   const result = term.tryAppend([copy.input], { payer: { group: groupName } })
   if (result === 'notLeader') throw term.notLeader()
   const isRepeated = back.isRepeatable || back.isKept

@@ -190,6 +190,52 @@ t.test('send-backs without reads are rejected in the end, until the quota is rai
   t.equal(await sendBack(), SUCCESS)
 })
 
+t.test('concurrent send-backs wait beyond the overdraft, and are stored later', async t => {
+  const { name, client, limit } = await team()
+  const sent = await Promise.all([1, 2, 3, 4, 5, 6].map(() => client.put(name, Buffer.alloc(3e6))))
+  await limit({ storedBytes: KB })
+  const sendBack = async ({ offset }: (typeof sent)[number]) => {
+    const fields = { offset, group: name, delayLevel: -1 }
+    return (await client.invoke(RequestCode.CONSUMER_SEND_MSG_BACK, fields)).code
+  }
+  const timeMs = store.raft.timeMs()
+  const stopped = t.capture(store.raft, 'timeMs', () => timeMs)
+  const codes = await Promise.all(sent.map(sendBack))
+  t.same(
+    codes.filter(code => code !== FLOW_CONTROL),
+    [SUCCESS]
+  )
+  const waiting = sent[codes.indexOf(FLOW_CONTROL)]!
+  const { readBytes } = quotas.of(name)!
+  const before = readBytes.total
+  t.same([await sendBack(waiting), readBytes.total], [FLOW_CONTROL, before])
+  stopped.restore()
+  platform.advance(12_000)
+  t.equal(await sendBack(waiting), SUCCESS)
+})
+
+t.test('the dead letters of keys wait beyond the overdraft', async t => {
+  const { name, client, popper, limit } = await team()
+  const topic = { ...newTopic(name, 1), attributes: { 'order.by': 'KEY' } }
+  await broker.term.execute({ type: 'putTopic', topic }, { topic: name })
+  const group = { ...broker.groups.find(name)!, retryMaxTimes: 0 }
+  await broker.term.execute({ type: 'putGroup', group, ifAbsent: false }, { group: name })
+  await client.put(name, 'm', { __SHARDINGKEY: 'k' })
+  const pop = () => popper.popped(name, { group: name, order: true, invisibleMs: 1_000 })
+  t.equal((await pop()).length, 1)
+  await limit({ storedBytes: 0 })
+  const usage = quotas.of(name)!
+  const flooded = t.capture(usage, 'mayOverdraw', kind => kind !== 'retry')
+  const deadLetters = () => store.queues.maxOffset(`%DLQ%${name}`, 0)
+  const popUntil = async (isOver: () => boolean): Promise<void> => {
+    for (; !isOver(); await pop()) platform.advance(1_000)
+  }
+  await popUntil(() => usage.rejections.size + deadLetters() > 0)
+  t.equal(deadLetters(), 0)
+  flooded.restore()
+  await popUntil(() => deadLetters() === 1)
+})
+
 t.test("retries in another account's group slow their consumer, and not the owner", async t => {
   const [owner, guest] = [await team(), await team()]
   const { name } = owner
