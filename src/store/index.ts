@@ -58,7 +58,8 @@ export {
   type PopAck,
   type PopChange,
   type PopCheckpointRef,
-  type PopQueueRef
+  type PopQueueRef,
+  type ReturnedJob
 } from './features/pop/popTypes.ts'
 export { popQueueName } from './features/pop/queueName.ts'
 export { bindSendId } from './features/sendIds/sendIds.ts'

@@ -11,6 +11,8 @@ export const FAILURE_STACK = 'FAILURE_STACK'
 export const RATE_LIMITED = 'RATE_LIMITED'
 /** The reason of a retry whose lease was neither ended nor renewed. Workers compare with it. */
 export const LEASE_LOST = 'its worker died, or did not renew the lease in time'
+/** The reason of a dead letter that a member had begun, or that had waited for one. */
+export const UNSELECTED = "no member's filter selects it any more"
 /** Properties about earlier deliveries, which are removed when a message is resent. */
 export const FAILURE_PROPERTIES: readonly string[] = [
   DEAD_LETTER_REASON,

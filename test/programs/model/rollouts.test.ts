@@ -11,7 +11,8 @@ import {
   LanguageCode,
   RequestCode,
   request,
-  SubscriptionData
+  SubscriptionData,
+  UNSELECTED
 } from '../../../src/protocol/index.ts'
 import { RemotingClient } from '../../../src/remoting/index.ts'
 import { messagesOf } from '../../broker/popClient.ts'
@@ -19,7 +20,16 @@ import { NAME_SERVER } from './cluster.ts'
 import { check } from './command.ts'
 import type { Environment } from './environment.ts'
 import { run, type Step } from './run.ts'
-import { EMPTY, expect, hang, scripted, violationOf, workerOf } from './scripted.ts'
+import {
+  deadLettersOf,
+  EMPTY,
+  expect,
+  fail,
+  hang,
+  scripted,
+  violationOf,
+  workerOf
+} from './scripted.ts'
 
 /** Returns a member of G that reads T with the requests of RocketMQ's Java client. */
 function memberOf({ cluster }: Environment, exp: string, clientID = exp) {
@@ -46,13 +56,13 @@ function memberOf({ cluster }: Environment, exp: string, clientID = exp) {
       return invoke(RequestCode.HEART_BEAT, {}, body, address)
     },
     leave: () => invoke(RequestCode.UNREGISTER_CLIENT, { clientID, consumerGroup: 'G' }),
-    /** Pops and acknowledges. Resolves to the tags, with a `+` for each earlier attempt. */
-    async pop(order = false): Promise<string[]> {
+    /** Pops. Resolves to the tags, with a `+` for each earlier attempt. */
+    async pop(order = false, acknowledges = true): Promise<string[]> {
       const sizes = { maxMsgNums: 32, invisibleTime: 5_000, pollTime: 300, initMode: 0 }
       const fields = { ...queue, ...sizes, queueId: -1, exp, expType, order }
       const response = await invoke(RequestCode.POP_MESSAGE, fields)
       const popped = response.body === null ? [] : messagesOf(response, 'T', 'G')
-      for (const { realTopic: topic, offset, handle: extraInfo } of popped)
+      for (const { realTopic: topic, offset, handle: extraInfo } of acknowledges ? popped : [])
         await invoke(RequestCode.ACK_MESSAGE, { ...queue, topic, offset, extraInfo })
       return popped.map(
         ({ message, orderCount }) =>
@@ -235,6 +245,99 @@ for (const type of ['NORMAL', 'PRIORITY'])
     expect(ran.toSorted(compareText), 'a1,b1,b2')
     expect(counters.withheld.filter, '0')
   })
+
+for (const orderly of [false, true])
+  for (const filterOf of [
+    (tags: string[]) => ({ tags }),
+    (tags: string[]) => ({ sql: `TAGS IN ('${tags.join("', '")}')` })
+  ]) {
+    const kind = `${orderly ? 'by key' : 'jobs'}, ${Object.keys(filterOf([]))}`
+    const prepare = async (environment: Environment) => {
+      const { mq } = environment
+      await environment.updateTopic(
+        'T',
+        1,
+        '-a',
+        orderly ? '+order.by=KEY' : '+message.type=NORMAL'
+      )
+      const ran: string[] = []
+      const options = { group: 'G', orderly, closeTimeoutMs: 100 }
+      const consume = async (tags: string, hangs = false) => {
+        const handle = hangs ? hang : (tag: unknown) => void ran.push(`${tags}:${tag}`)
+        const consumer = await mq.consume('T', { ...options, ...filterOf([...tags]) }, handle)
+        await environment.pause(3_000)
+        return consumer
+      }
+      /** Resolves to a function that reads the job's state. */
+      const job = async (tag: string) => {
+        const { messageId } = await mq.send('T', tag, { tag, ...(orderly && { shardingKey: 'k' }) })
+        await environment.pause(3_000)
+        return async () => (await mq.state('T', messageId))?.state
+      }
+      return { ran, consume, job }
+    }
+
+    for (const outcome of ['restart', 'failover', 'rollback'])
+      scripted(`${kind}: no filter skips an interrupted job in a ${outcome}`, async environment => {
+        const { ran, consume, job } = await prepare(environment)
+        const first = await consume('ab', true)
+        const state = await job('b')
+        await consume('a')
+        await first.close()
+        if (outcome === 'failover') await environment.cluster.restartLeader('kill')
+        await environment.pause(10_000)
+        expect(await state(), 'waiting')
+        if (outcome === 'rollback') await environment.pause(60_000)
+        else await consume('ab')
+        const dead = await deadLettersOf(environment, 'G')
+        const expected = outcome === 'rollback' ? `dead,b: ${UNSELECTED}` : 'completed,ab:b'
+        expect([await state(), ...ran, ...dead], expected)
+      })
+  }
+
+for (const order of [false, true])
+  for (const returns of [true, false])
+    scripted(
+      `order=${order}: an unacknowledged message ${returns ? 'waits' : 'becomes a dead letter'}`,
+      async environment => {
+        await environment.updateTopic('T', 1)
+        const [wide, narrow] = [memberOf(environment, 'a || b'), memberOf(environment, 'a')]
+        await wide.heartbeat()
+        await send(environment, 'a c b a')
+        expect(await wide.pop(order, false), 'a,b,a')
+        await wide.leave()
+        await environment.pause(6_000)
+        const popped = [await narrow.pop(order), await narrow.pop(order)]
+        if (!returns) await environment.pause(40_000)
+        const rest = await (returns ? wide : narrow).pop(order)
+        await environment.pause(1_000)
+        const tags = [...popped.flat(), ...rest].map(each => each[0])
+        expect(tags, returns ? 'a,b,a' : 'a,a')
+        expect(await deadLettersOf(environment, 'G'), returns ? '' : `b: ${UNSELECTED}`)
+      }
+    )
+
+scripted('a failed message of a lite topic is not dropped by other tags', async environment => {
+  const { mq } = environment
+  await environment.updateTopic('T', 1, '-a', '+message.type=LITE')
+  await environment.mqadmin(
+    'updateSubGroup',
+    '-c',
+    'C',
+    '-g',
+    'G',
+    '--attributes',
+    '+lite.bind.topic=T'
+  )
+  const options = { group: 'G', liteTopics: ['l'] }
+  const first = await mq.consume('T', { ...options, tags: ['b'] }, fail)
+  await mq.send('T', 'b', { tag: 'b', liteTopic: 'l' })
+  await environment.pause(500)
+  await first.close()
+  await mq.consume('T', { ...options, tags: ['a'] }, () => {})
+  await environment.pause(20_000)
+  expect(await deadLettersOf(environment, 'G'), `b: ${UNSELECTED}`)
+})
 
 scripted("a pull never gets another member's filter", async environment => {
   await environment.updateTopic('T', 1)

@@ -53,7 +53,8 @@ export async function stateOf(copy: Copy, group: string, broker: Needs): Promise
   // The index still contains the messages of a topic that was deleted and recreated.
   if (unit?.physicalOffset !== copy.physicalOffset) return { state: 'UNKNOWN' }
   if (hidden !== null && !isExpired) return { state: 'WITHDRAWN' }
-  if (isFiltered(copy, group, broker)) return { state: 'FILTERED' }
+  // No filter skips a message whose deliveries are counted.
+  if (found.retries === undefined && isFiltered(copy, group, broker)) return { state: 'FILTERED' }
   // An offset does not tell whether the group passed the message before it expired.
   if (isExpired) return { state: found.state === 'PASSED' ? 'PASSED' : 'WITHDRAWN', isExpired }
   if (found.state === 'PASSED' && (await wasDropped(copy, group, broker)))

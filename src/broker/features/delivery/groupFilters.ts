@@ -15,7 +15,7 @@ import {
 import { SQL92, SqlFilter } from '../sqlFilter/index.ts'
 import type { DeliveryContext } from './context.ts'
 import type { PopRequest } from './popRequest.ts'
-import type { GroupFilter, PopMember } from './recipients.ts'
+import type { GroupFilter, PopMember, PoppingGroup } from './recipients.ts'
 
 type Needs = Pick<DeliveryContext, 'platform' | 'store' | 'consumers' | 'filters'>
 
@@ -31,8 +31,8 @@ const FAILOVER_MS = 65_000
 const MEMBER_CHARACTERS = 300
 /** A group's only filter needs no admission up to this size: consuming is what frees memory. */
 const EXEMPT_CHARACTERS = 4_000
-/** Maximum number of a group's records that are kept for short-lived members. */
-const RECURRING_MAX = 4
+/** Maximum number of a group's former filters. */
+const FORMER_MAX = 4
 
 interface Member {
   readonly filter: GroupFilter
@@ -44,21 +44,18 @@ interface Member {
   isShared?: boolean
 }
 
-/** The members of one group that pop one topic. */
-interface Readers {
-  readonly topic: string
+interface Readers extends PoppingGroup {
   readonly group: string
   /** By connection id, or else by the filter's name. */
   readonly members: Map<number | string, Member>
-  /** Their distinct filters. A change replaces the array. */
   filters: readonly GroupFilter[]
-  /** By name, whether the log has a filter or is about to; null after a write that failed. */
-  readonly recorded: Map<string, true | null>
+  /** By name, the filters that the log has or is about to; null after a write that failed. */
+  readonly recorded: Map<string, GroupFilter | null>
   /**
-   * By name, the monotonic time until which a removed record is not removed again, ms. Otherwise
+   * Each counts until a monotonic time, ms. Its record is not removed again meanwhile. Otherwise
    * each short-lived member would add two entries to the log.
    */
-  readonly keptUntilMs: Map<string, number>
+  readonly former: Map<string, { readonly filter: GroupFilter; readonly untilMs: number }>
   characters: number
 }
 
@@ -84,8 +81,10 @@ export class GroupFilters {
       const [topic = '', group = ''] = key.split('@')
       const readers = this.#readersOf(topic, group)
       const filter = this.#parse(type, expression)
-      readers.recorded.set(filter.name, true)
+      readers.recorded.set(filter.name, filter)
       this.#retain(readers, filter, FAILOVER_MS)
+      // The log does not have the former filters.
+      this.#addFormer(readers, '', this.#parse(null, null))
     }
     for (const readers of this.#readers.values()) this.#update(readers)
     term.every(CHECK_MS, () => this.#check())
@@ -155,7 +154,7 @@ export class GroupFilters {
   #readersOf(topic: string, group: string): Readers {
     return getOrInsert(this.#readers, `${topic}@${group}`, () => {
       const empty = { members: new Map(), recorded: new Map(), filters: [], characters: 0 }
-      const readers: Readers = { topic, group, keptUntilMs: new Map(), ...empty }
+      const readers: Readers = { topic, group, former: new Map(), ...empty }
       const registered = this.#broker.consumers.find(group)
       for (const { subscription, versions } of registered?.subscribers.get(topic) ?? [])
         for (const id of versions.keys())
@@ -202,6 +201,10 @@ export class GroupFilters {
     members.set(filter.name, { filter, connection: null, untilMs })
   }
 
+  #addFormer({ former }: Readers, name: string, filter: GroupFilter): void {
+    former.set(name, { filter, untilMs: this.#broker.platform.clock.monotonicMs() + RECONNECT_MS })
+  }
+
   #isRegistered({ topic, group }: Readers, connection: Connection | null): boolean {
     return connection !== null && !!this.#broker.consumers.subscribersOf(group, topic, connection)
   }
@@ -210,24 +213,27 @@ export class GroupFilters {
     const { store, platform } = this.#broker
     const nowMs = platform.clock.monotonicMs()
     for (const [key, readers] of this.#readers) {
-      const { members, topic, group, recorded, keptUntilMs } = readers
+      const { members, topic, group, recorded, former } = readers
       const exists = store.tables.topics.has(topic) && store.tables.groups.has(group)
       let hasChanged = [...recorded.values()].includes(null)
-      for (const [name, untilMs] of keptUntilMs)
-        if (!exists || nowMs >= untilMs) hasChanged = keptUntilMs.delete(name)
+      for (const [name, { untilMs }] of former) {
+        if (exists && nowMs < untilMs) continue
+        hasChanged = former.delete(name)
+        readers.filters = [...readers.filters]
+      }
       for (const [id, { filter, connection, untilMs }] of members) {
         if (exists && connection?.closed === true) this.#retain(readers, filter, RECONNECT_MS)
         else if (exists && (nowMs < untilMs || this.#isRegistered(readers, connection))) continue
         hasChanged = members.delete(id)
       }
       if (hasChanged) this.#update(readers)
-      else if (members.size + recorded.size + keptUntilMs.size === 0) this.#readers.delete(key)
+      else if (members.size + recorded.size + former.size === 0) this.#readers.delete(key)
     }
   }
 
   /** Derives the filters from the members. The log gets them before any lease that follows. */
   #update(readers: Readers): void {
-    const { group, members, recorded, keptUntilMs } = readers
+    const { group, members, recorded, former } = readers
     const live = new Map(Array.from(members.values(), ({ filter }) => [filter.name, filter]))
     if (live.size !== readers.filters.length || readers.filters.some(({ name }) => !live.has(name)))
       readers.filters = [...live.values()]
@@ -235,17 +241,16 @@ export class GroupFilters {
     readers.characters = charactersOf(readers.filters) + members.size * MEMBER_CHARACTERS
     if (readers.characters > 0) this.usage.add(group, readers.characters)
     for (const [name, filter] of live) if (!recorded.get(name)) this.#write(readers, name, filter)
-    for (const name of recorded.keys()) {
-      if (live.has(name) || keptUntilMs.has(name)) continue
+    for (const [name, filter] of recorded) {
+      if (live.has(name) || former.has(name)) continue
       this.#write(readers, name, null)
-      if (keptUntilMs.size < RECURRING_MAX)
-        keptUntilMs.set(name, this.#broker.platform.clock.monotonicMs() + RECONNECT_MS)
+      if (filter !== null && former.size < FORMER_MAX) this.#addFormer(readers, name, filter)
     }
   }
 
   #write({ topic, group, recorded }: Readers, name: string, filter: GroupFilter | null): void {
     if (filter === null) recorded.delete(name)
-    else recorded.set(name, true)
+    else recorded.set(name, filter)
     const key = `${topic}@${group}@${name}`
     const command = RECORDED.put(key, filter && [filter.expressionType, filter.expression])
     this.#term

@@ -1,13 +1,17 @@
 /** Decides which members of a group may lease a message, while their filters differ. */
 import { getOrInsert } from '../../../platform/index.ts'
-import { MessageProperty } from '../../../protocol/index.ts'
+import { boundedFailure, MessageProperty, UNSELECTED } from '../../../protocol/index.ts'
 import type { Subscription } from '../../metadata/clients/index.ts'
 import { selects, storedProperty } from '../sqlFilter/index.ts'
 
 /** Interval at which a request that waits behind another member's message is checked, ms. */
 export const RECHECK_MS = 1_000
+/** The end of a begun message that no member selects. */
+export const DEAD_LETTER = {
+  destination: 'deadLetter',
+  failure: boundedFailure(UNSELECTED)
+} as const
 const ORIGINAL_TOPIC = Buffer.from(MessageProperty.RETRY_TOPIC)
-const NOBODY: readonly string[] = []
 
 /** A filter that some live members of a group have. */
 export interface GroupFilter extends Subscription {
@@ -17,11 +21,19 @@ export interface GroupFilter extends Subscription {
   readonly account: string | undefined
 }
 
+/** The members of a group that pop one topic. */
+export interface PoppingGroup {
+  readonly topic: string
+  /** The filters of all live members. A change of these or of `former` replaces the array. */
+  readonly filters: readonly GroupFilter[]
+  /** By name, the filters of members that have just left, and may be restarting. */
+  readonly former: ReadonlyMap<string, { readonly filter: GroupFilter }>
+}
+
 /** The sender of a pop. */
 export interface PopMember {
   readonly filter: GroupFilter
-  /** The current filters of all members for the topic. A change replaces the array. */
-  readonly group: { readonly topic: string; readonly filters: readonly GroupFilter[] }
+  readonly group: PoppingGroup
 }
 
 /** Returns whether a live member of the group has another filter. */
@@ -32,21 +44,22 @@ export function hasOtherFilters(member: PopMember | null): boolean {
 
 /**
  * Returns null if the member may lease a stored message. Otherwise returns the names of the filters
- * that select it; it may be skipped only if there are none. A message in %RETRY%group is never
- * skipped, because it has passed the filter of its first delivery.
+ * for which it waits. If there are none, a `new` message is skipped. A `begun` one also waits for
+ * former members, and then becomes a dead letter. One in %RETRY%group goes to any member instead,
+ * because it has passed the filter of its first delivery.
  */
 export function otherRecipients(
   member: PopMember | null,
   bytes: Uint8Array,
-  at = 0,
-  isGroupRetry = false
+  at: number,
+  kind: 'new' | 'begun' | 'groupRetry'
 ): readonly string[] | null {
   if (member === null || selects(member.filter, bytes, at)) return null
-  const { topic, filters } = member.group
-  const names = hasOtherFilters(member)
-    ? filters.filter(each => selects(each, bytes, at)).map(({ name }) => name)
-    : NOBODY
-  if (!isGroupRetry) return names
+  const { topic, filters, former } = member.group
+  const all =
+    kind === 'begun' ? [...filters, ...Array.from(former.values(), each => each.filter)] : filters
+  const names = all.filter(each => selects(each, bytes, at)).map(({ name }) => name)
+  if (kind !== 'groupRetry') return names
   return names.length > 0 && storedProperty(bytes, at, ORIGINAL_TOPIC) === topic ? names : null
 }
 
@@ -54,7 +67,7 @@ export function otherRecipients(
 export class Reserved<T> {
   readonly #lists = new Map<string, { names: readonly string[]; items: Set<T> }>()
   /** The group, and its filters when the first item was added. */
-  #basis: { group: PopMember['group']; filters: readonly GroupFilter[] } | null = null
+  #basis: { group: PoppingGroup; filters: readonly GroupFilter[] } | null = null
 
   get size(): number {
     let size = 0

@@ -1,7 +1,17 @@
-import { getQueueId, getQueueOffset, isOutOfRetries } from '../../../protocol/index.ts'
+import {
+  type Failure,
+  getQueueId,
+  getQueueOffset,
+  isOutOfRetries
+} from '../../../protocol/index.ts'
 import type { KeyMessage } from '../../../store/index.ts'
 import type { FromMax } from '../delivery/fromMax.ts'
-import { hasOtherFilters, otherRecipients, type PopMember } from '../delivery/recipients.ts'
+import {
+  DEAD_LETTER,
+  hasOtherFilters,
+  otherRecipients,
+  type PopMember
+} from '../delivery/recipients.ts'
 import type { KeyedHost, KeyPolicy } from './host.ts'
 import type { Key, Worker } from './key.ts'
 import { RETRY_MS } from './keyReader.ts'
@@ -26,7 +36,7 @@ export interface KeyedPop {
   readonly fromMax: FromMax
   readonly mayWait: boolean
   readonly member?: PopMember | null
-  /** Returns whether a message passes the pop's filter. One that no member selects is done. */
+  /** Returns whether a message passes the pop's filter. A new one that fails is skipped. */
   accepts(stored: Buffer): boolean
   /** Returns whether the response may include a message. If not, the pop ends with what it has. */
   tryAdd?(stored: Buffer): boolean
@@ -60,8 +70,8 @@ export class RoundSelector {
   readonly #host: KeyedHost
   readonly #registry: KeyRegistry
   readonly #policy: KeyPolicy
-  /** Keys whose first message has exhausted its retries. */
-  readonly #exhausted: Key[] = []
+  /** Keys whose first message has exhausted its retries, or has a reason of its own to end. */
+  readonly #exhausted = new Map<Key, Failure | undefined>()
   /** The last pop for which `tryAdd` has failed. */
   #denied: KeyedPop | null = null
   #reads = 0
@@ -80,7 +90,7 @@ export class RoundSelector {
 
   /** Whether `end` may have made keys ready. */
   get hasFreed(): boolean {
-    return this.#exhausted.length > 0
+    return this.#exhausted.size > 0
   }
 
   /**
@@ -136,16 +146,16 @@ export class RoundSelector {
   /** Holds the exhausted keys, or dead-letters their first messages. */
   async end(): Promise<void> {
     const registry = this.#registry
-    const holdOrDeadLetter = async (key: Key): Promise<void> => {
+    const holdOrDeadLetter = async ([key, reason]: [Key, Failure | undefined]): Promise<void> => {
       if (this.#policy.holds) return registry.update(key, { state: 'held', given: 0 })
       try {
-        await deadLetter(this.#host, registry, key)
+        await deadLetter(this.#host, registry, key, reason)
       } catch (error) {
         this.#postpone(key, 'LMQ3042: Failed to store a dead letter; retrying later', error)
         registry.classify(key)
       }
     }
-    await Promise.all(this.#exhausted.map(holdOrDeadLetter))
+    await Promise.all(Array.from(this.#exhausted, holdOrDeadLetter))
   }
 
   /**
@@ -174,16 +184,23 @@ export class RoundSelector {
         isOutOfRetries(outstanding.deliveries, this.#policy.retries)
       ) {
         if (i > 0) break
-        this.#exhausted.push(key)
+        this.#exhausted.set(key, undefined)
         return stored
       }
       try {
         const { log } = this.#host
         const message = log.peek?.(position) ?? (await log.message(position))
-        const names = message && hasOtherFilters(member) ? otherRecipients(member, message) : null
+        const kind = outstanding === undefined ? 'new' : 'begun'
+        const mayWait = kind === 'begun' || hasOtherFilters(member)
+        const names = message && mayWait ? otherRecipients(member, message, 0, kind) : null
         if (names !== null && names.length > 0) {
           if (i === 0) registry.ready.reserve(key, registry.nowMs, member!, names)
           break
+        }
+        if (names !== null && kind === 'begun') {
+          if (i > 0) break
+          this.#exhausted.set(key, DEAD_LETTER.failure)
+          return stored
         }
         if (message === null || !request.accepts(message)) registry.finish(key, i)
         else if (request.tryAdd?.(message) === false) {
@@ -251,11 +268,16 @@ export class RoundSelector {
  * Dead-letters a key's first message, and frees the key. The copy is stored first: after a failover
  * in between, the next leader finds it (`EarlierDeadLetters`).
  */
-export async function deadLetter(host: KeyedHost, registry: KeyRegistry, key: Key): Promise<void> {
+export async function deadLetter(
+  host: KeyedHost,
+  registry: KeyRegistry,
+  key: Key,
+  reason?: Failure
+): Promise<void> {
   const read = () => host.log.message(registry.positionOf(key, 0)!)
   const { deliveries = 0, failure = null } = key.out?.messages[0] ?? {}
   const store = async (stored: Buffer | null): Promise<void> => {
-    if (stored !== null) await host.deadLetter(stored, deliveries, failure)
+    if (stored !== null) await host.deadLetter(stored, deliveries, reason ?? failure)
   }
   await (host.withMessage?.(read, store) ?? read().then(store))
   registry.finish(key, 0)

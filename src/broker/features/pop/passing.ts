@@ -1,3 +1,4 @@
+import { BoundedMap } from '../../../platform/index.ts'
 import {
   getPhysicalOffset,
   getQueueOffset,
@@ -11,17 +12,25 @@ import {
   type PullRequest,
   type PullResult,
   popQueueName,
+  type ReturnedJob,
   type Store
 } from '../../../store/index.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
-import { type GroupFilter, hasOtherFilters, otherRecipients } from '../delivery/recipients.ts'
+import {
+  DEAD_LETTER,
+  type GroupFilter,
+  hasOtherFilters,
+  otherRecipients
+} from '../delivery/recipients.ts'
 import { MemberFilter } from '../sqlFilter/index.ts'
 import { leasedGroups } from '../workers/leasedGroups.ts'
 import type { PopResult } from './popResult.ts'
 
 /** Fraction of the limit of batches in flight up to which a group passes messages on. */
 const PASSED_FRACTION = 1 / 4
+/** Maximum number of ordered queues whose unfinished deliveries are remembered. */
+const BEGUN_QUEUES_MAX = 10_000
 
 /** The result of a pop's read. */
 export interface PopRead extends PullResult {
@@ -35,12 +44,16 @@ export interface PopRead extends PullResult {
  *   a job                     ──▶ waits in its queue, like one that a worker has released
  *   another unordered message ──▶ the POP retry topic, without a failed attempt
  *   an ordered message, one with a priority, a POP retry, or one too many ──▶ the read stops there
+ *
+ * A POP retry or a begun ordered message that nobody selects becomes a dead letter.
  */
 export class Passing {
   readonly #store: Store
   readonly #inFlight: FairLimit
   /** The offsets at which reads have stopped, by queue and filter, until the filters change. */
   readonly #stops = new WeakMap<readonly GroupFilter[], Map<string, number>>()
+  /** The result of `#begunIn` by queue: a shorter batch replaces its predecessor in the log. */
+  readonly #begun = new BoundedMap<string, readonly number[]>(BEGUN_QUEUES_MAX)
 
   constructor(store: Store, inFlight: FairLimit) {
     this.#store = store
@@ -62,7 +75,11 @@ export class Passing {
     const isGroupRetry = request.topic !== pop.topic && request.topic === retryTopic(pop.group)
     request.tagHashes = isGroupRetry ? null : pop.tagHashes
     request.filter = isGroupRetry ? null : pop.filter
-    const finish = hasOtherFilters(pop.member) && this.#share(pop, taken, request, isGroupRetry)
+    const isPopRetry = request.topic !== pop.topic && !isGroupRetry
+    const begun = taken.isOrdered ? this.#begunIn(pop, request) : []
+    const mayHaveBegun = pop.member !== null && (isPopRetry || begun.length > 0)
+    const finish =
+      (mayHaveBegun || hasOtherFilters(pop.member)) && this.#share(pop, taken, request, begun)
     const onRead = (result: PullResult): PopRead | Promise<PopRead> => {
       if (filters === pop.member?.group.filters) return finish ? finish(result) : result
       // A member has joined or left during the read.
@@ -74,12 +91,27 @@ export class Passing {
     return result instanceof Promise ? result.then(onRead) : onRead(result)
   }
 
+  /** Returns the offsets that ordered pops have delivered, and that are not acknowledged. */
+  #begunIn({ group }: PopRequest, read: PullRequest): readonly number[] {
+    const queue = { group, topic: read.topic, queueId: read.queueId }
+    const name = popQueueName(queue)
+    const batch = this.#store.tables.popOrder(queue)?.messages ?? []
+    const begun = new Set(this.#begun.get(name))
+    for (const { offset, acknowledged } of batch)
+      if (acknowledged) begun.delete(offset)
+      else begun.add(offset)
+    const open = [...begun].filter(offset => offset >= read.offset)
+    if (open.length > 0) this.#begun.set(name, open)
+    else this.#begun.delete(name)
+    return open
+  }
+
   /** Makes a read collect the messages of other members. Returns what completes its result. */
   #share(
     pop: PopRequest,
     taken: PopResult,
     request: PullRequest,
-    isGroupRetry: boolean
+    begun: readonly number[]
   ): (result: PullResult) => PopRead {
     const { tables, counters } = this.#store
     const member = pop.member!
@@ -87,27 +119,42 @@ export class Passing {
     const queue = { group: pop.group, topic: request.topic, queueId: request.queueId }
     const isJob = pop.leases && leasedGroups.has(tables, pop.topic, pop.group)
     const stops = taken.isOrdered || !(isJob || queue.topic === pop.topic) || !this.#mayPass(pop)
-    /** Log positions by offset. */
-    const others = new Map<number, number>()
+    const retry = queue.topic === retryTopic(pop.group) ? 'groupRetry' : 'begun'
+    const kind = queue.topic === pop.topic ? 'new' : retry
+    /** By offset. */
+    const others = new Map<number, { position: number; isUnselected: boolean }>()
     const filter: MemberFilter = new MemberFilter([member.filter, ...filters], (bytes, at) => {
-      const recipients = otherRecipients(member, bytes, at, isGroupRetry)
-      if (recipients === null || recipients.length === 0) return recipients === null
-      others.set(getQueueOffset(bytes, at), getPhysicalOffset(bytes, at))
+      const offset = getQueueOffset(bytes, at)
+      const own = begun.includes(offset) ? 'begun' : kind
+      const recipients = otherRecipients(member, bytes, at, own)
+      const isUnselected = recipients?.length === 0
+      if (recipients === null || (isUnselected && own === 'new')) return recipients === null
+      others.set(offset, { position: getPhysicalOffset(bytes, at), isUnselected })
       // The reader is about to count it as skipped.
       counters.withheld.filter -= 1
       if (stops || others.size >= POP_MESSAGES_MAX) filter.endRead()
       return false
     })
     request.filter = filter
-    request.tagHashes = isGroupRetry ? null : filter.tagHashes
+    request.tagHashes = kind === 'new' && begun.length === 0 ? filter.tagHashes : null
     return result => {
       const read = [...others].filter(
         ([at]) => at >= result.minOffset && at < result.nextBeginOffset
       )
       if (read.length === 0) return result
+      const pass = (messages: typeof read, to: ReturnedJob) =>
+        messages.flatMap(([offset, { position }]) =>
+          this.#pass({ ...queue, offset, position }, taken, to)
+        )
       if (!stops)
-        return { ...result, passes: read.flatMap(each => this.#pass(queue, each, taken, isJob)) }
-      const [nextBeginOffset] = read[0]!
+        return { ...result, passes: pass(read, { destination: isJob ? 'queue' : undefined }) }
+      const [nextBeginOffset, { isUnselected }] = read[0]!
+      // The offset of an ordered queue can pass it only after the messages before it.
+      if (isUnselected && result.messageCount > 0) return { ...result, nextBeginOffset }
+      if (isUnselected) {
+        const passes = pass(read.slice(0, 1), DEAD_LETTER)
+        return { ...result, nextBeginOffset: nextBeginOffset + 1, passes }
+      }
       const offsets = this.#stops.get(filters) ?? new Map<string, number>()
       offsets.set(`${popQueueName(queue)} ${member.filter.name}`, nextBeginOffset)
       this.#stops.set(filters, offsets)
@@ -127,22 +174,20 @@ export class Passing {
 
   /** Returns the commands that lease a message and release it, without moving the offset. */
   #pass(
-    queue: PopQueueRef,
-    [offset, position]: [number, number],
+    { offset, position, ...queue }: PopQueueRef & { offset: number; position: number },
     { popTime }: PopResult,
-    isJob: boolean
+    to: ReturnedJob
   ): Command[] {
     const batch = { ...queue, startOffset: offset, popTime }
     const unmoved = { expectedOffset: offset, nextOffset: offset }
     const newPopTime = popTime + 1
     const due = { newPopTime, newInvisibleMs: this.#store.raft.timeMs() - newPopTime }
-    const destination = isJob ? 'queue' : undefined
     return [
       {
         type: 'popTake',
         take: { ...batch, ...unmoved, invisibleMs: 0, offsets: [offset], position }
       },
-      { type: 'popChange', change: { ...batch, ...due, offset, failures: 0, destination } }
+      { type: 'popChange', change: { ...batch, ...due, offset, failures: 0, ...to } }
     ]
   }
 }

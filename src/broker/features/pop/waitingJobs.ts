@@ -6,7 +6,7 @@ import { isReplacedRetry } from '../deduplication/markers.ts'
 import type { DeliveryContext } from '../delivery/context.ts'
 import type { PopHolds } from '../delivery/holds.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
-import { otherRecipients, Reserved } from '../delivery/recipients.ts'
+import { DEAD_LETTER, otherRecipients, Reserved } from '../delivery/recipients.ts'
 import { fitsFailure, withFailures } from '../delivery/retryMessage.ts'
 import { abortFailure } from '../workers/abortedJobs.ts'
 import { leasedGroups } from '../workers/leasedGroups.ts'
@@ -103,16 +103,15 @@ export class WaitingJobs {
       else this.#lease(pop, taken, job)
   }
 
-  /** Returns false if the pop may lease a job. Else reserves it for other members, or skips it. */
+  /** Returns false if the pop may lease a job. Else reserves it for others, or dead-letters it. */
   #excludes(pop: PopRequest, job: PopCheckpoint, message: Buffer): boolean {
     const { topic, group, member } = pop
-    const names = otherRecipients(member, message, 0, job.topic === retryTopic(group))
+    const kind = job.topic === retryTopic(group) ? 'groupRetry' : 'begun'
+    const names = otherRecipients(member, message, 0, kind)
     if (names === null) return false
     if (names.length === 0) {
-      this.#broker.store.counters.withheld.filter += 1
-      const { queueId, startOffset, popTime } = job
-      const ack = { group, topic: job.topic, queueId, startOffset, popTime, offsets: job.offsets() }
-      this.#inFlight.acknowledge(ack).catch(() => this.#revive(job))
+      const dead = { ...DEAD_LETTER, delayMs: 0 }
+      this.#inFlight.returnJob(job, job.firstRemaining, dead).catch(() => this.#revive(job))
       return true
     }
     const reserved = getOrInsert(

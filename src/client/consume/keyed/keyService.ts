@@ -2,7 +2,8 @@ import {
   boundedFailure,
   type Failure,
   isOutOfRetries,
-  LEASE_LOST
+  LEASE_LOST,
+  UNSELECTED
 } from '../../../protocol/index.ts'
 import { ITSELF } from '../../cluster/requester.ts'
 import { accepts, type Subscription } from '../../message/subscription.ts'
@@ -18,7 +19,7 @@ import type { Slots } from '../slots.ts'
 import { ACK_WITHIN_MS, HeldMessages, INVISIBLE_MS, renewalMs } from './heldMessages.ts'
 import { type KeyBatch, keyBatchesOf } from './keyBatch.ts'
 
-/** Pause of a key whose rate limit request got no response, ms. */
+/** Pause of a key whose rate limit request or dead letter has failed, ms. */
 const NO_RESPONSE_PAUSE_MS = 1_000
 
 /**
@@ -112,6 +113,11 @@ export class KeyService extends HeldMessages<KeyBatch> {
       // The filter has changed, and another member may select the others.
       if (subscription !== poppedWith && !batch.every(({ tag }) => accepts(subscription, tag)))
         return this.#release(keyBatch, 0)
+      const begun = batch.filter(
+        each => each.reconsumeTimes > 0 && !accepts(subscription, each.tag)
+      )
+      if (begun.length > 0 && !(await this.#deadLetter(begun, boundedFailure(UNSELECTED))))
+        return this.#release(keyBatch, NO_RESPONSE_PAUSE_MS)
       if (
         this.#hasLostWorkers(matching) &&
         (await this.#deadLetter(matching, boundedFailure(LEASE_LOST)))
