@@ -293,6 +293,23 @@ for (const orderly of [false, true])
         const expected = outcome === 'rollback' ? `dead,b: ${UNSELECTED}` : 'completed,ab:b'
         expect([await state(), ...ran, ...dead], expected)
       })
+
+    scripted(`${kind}: a skipped job stays filtered when the filter grows`, async environment => {
+      const { consume, job } = await prepare(environment)
+      const narrow = await consume('a')
+      const jobs = [await job('b'), await job('a')]
+      const states = () => Promise.all(jobs.map(state => state()))
+      await narrow.close()
+      jobs.push(await job('b'))
+      await consume('ab')
+      expect(await states(), 'filtered,completed,completed')
+      await environment.cluster.restartLeader('kill')
+      await environment.pause(5_000)
+      expect(await states(), 'filtered,completed,completed')
+      await environment.mqadmin('resetOffsetByTime', '-g', 'G', '-t', 'T', '-s', '1')
+      await environment.pause(30_000)
+      expect(await states(), 'completed,completed,completed')
+    })
   }
 
 for (const order of [false, true])

@@ -10,12 +10,13 @@ import {
   retryTopic,
   SystemTopic
 } from '../../../protocol/index.ts'
-import { hiddenReason, subjectOf } from '../../../store/index.ts'
+import { type ConsumerOffset, hiddenReason, subjectOf } from '../../../store/index.ts'
 import { wasCancelled } from '../../features/deduplication/markers.ts'
 import type { DeliveryContext } from '../../features/delivery/context.ts'
 import { GroupFilters, isPassed, type MessageState } from '../../features/delivery/index.ts'
 import { SqlFilter } from '../../features/sqlFilter/index.ts'
-import { leasedGroups, mayHaveRun } from '../../features/workers/leasedGroups.ts'
+import { filtersAt } from '../../features/workers/filterHistory.ts'
+import { type LeaseFilter, leasedGroups, mayHaveRun } from '../../features/workers/leasedGroups.ts'
 import { skipOf } from '../../features/workers/skippedOffsets.ts'
 import { isTagType, type Subscription, tagSubscription } from '../../metadata/clients/index.ts'
 import type { Copy } from './copies.ts'
@@ -54,7 +55,8 @@ export async function stateOf(copy: Copy, group: string, broker: Needs): Promise
   if (unit?.physicalOffset !== copy.physicalOffset) return { state: 'UNKNOWN' }
   if (hidden !== null && !isExpired) return { state: 'WITHDRAWN' }
   // No filter skips a message whose deliveries are counted.
-  if (found.retries === undefined && isFiltered(copy, group, broker)) return { state: 'FILTERED' }
+  if (found.retries === undefined && isFiltered(copy, location, found, broker))
+    return { state: 'FILTERED' }
   // An offset does not tell whether the group passed the message before it expired.
   if (isExpired) return { state: found.state === 'PASSED' ? 'PASSED' : 'WITHDRAWN', isExpired }
   if (found.state === 'PASSED' && (await wasDropped(copy, group, broker)))
@@ -97,15 +99,24 @@ async function stagedStateOf(copy: Copy, { store }: Needs): Promise<MessageState
     : { state: 'ENDED' }
 }
 
-function isFiltered(copy: Copy, group: string, broker: Needs): boolean {
+function isFiltered(
+  copy: Copy,
+  at: ConsumerOffset,
+  { state }: MessageState,
+  broker: Needs
+): boolean {
   if (copy.topic !== copy.origin) return false
-  const subscribers = broker.consumers.find(group)?.subscribers.get(copy.topic) ?? []
-  const live = [
-    ...subscribers.map(({ subscription }) => subscription),
-    ...(broker.term.find(GroupFilters)?.of(copy.topic, group) ?? [])
-  ]
-  const all = live.length > 0 ? live : [lastSubscription(copy.topic, group, broker)]
-  return all.every(each => each !== undefined && excludes(each, copy))
+  const { topic, group } = at
+  const { tables } = broker.store
+  const subscribers = broker.consumers.find(group)?.subscribers.get(topic) ?? []
+  const popping = broker.term.find(GroupFilters)?.of(topic, group) ?? []
+  const live = [...subscribers.map(({ subscription }) => subscription), ...popping]
+  const last = live.length === 0 ? leasedGroups.filterOf(tables, topic, group) : undefined
+  // Members that pull record no filters.
+  const usesHistory = live.length === 0 || (state === 'PASSED' && popping.length > 0)
+  const recorded = (usesHistory ? filtersAt(tables, at) : undefined) ?? (last && [last])
+  const all = recorded?.map(each => parseFilter(each, broker)) ?? live
+  return all.length > 0 && all.every(each => excludes(each, copy))
 }
 
 function excludes({ filter, tags }: Pick<Subscription, 'filter' | 'tags'>, copy: Copy): boolean {
@@ -115,15 +126,11 @@ function excludes({ filter, tags }: Pick<Subscription, 'filter' | 'tags'>, copy:
   return !filter.matchesProperties(properties, 0, properties.length)
 }
 
-/** Returns the subscription of a group's workers while none is connected. */
-function lastSubscription(
-  topic: string,
-  group: string,
-  { store, filters }: Needs
-): Pick<Subscription, 'filter' | 'tags'> | undefined {
-  const [type, expression = '*'] = leasedGroups.filterOf(store.tables, topic, group) ?? []
-  if (type === undefined) return undefined
-  if (isTagType(type)) return tagSubscription(topic, expression, 0)
+function parseFilter(
+  [type, expression]: LeaseFilter,
+  { filters }: Needs
+): Pick<Subscription, 'filter' | 'tags'> {
+  if (isTagType(type)) return tagSubscription('', expression, 0)
   const filter = filters.compile(expression)
   return { tags: [], filter: filter instanceof SqlFilter ? filter : null }
 }

@@ -1,4 +1,4 @@
-import { getOrInsert } from '../../../platform/index.ts'
+import { getOrInsert, KeyedMutex } from '../../../platform/index.ts'
 import { OWN_LANGUAGE } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
 import { jsonValues, QuotaUsage, ValueMap } from '../../../store/index.ts'
@@ -13,11 +13,12 @@ import {
   tagSubscription
 } from '../../metadata/clients/index.ts'
 import { SQL92, SqlFilter } from '../sqlFilter/index.ts'
+import { FILTER_HISTORY, withPeriod } from '../workers/filterHistory.ts'
 import type { DeliveryContext } from './context.ts'
 import type { PopRequest } from './popRequest.ts'
 import type { GroupFilter, PopMember, PoppingGroup } from './recipients.ts'
 
-type Needs = Pick<DeliveryContext, 'platform' | 'store' | 'consumers' | 'filters'>
+type Needs = Pick<DeliveryContext, 'platform' | 'store' | 'consumers' | 'filters' | 'modes'>
 
 /** By `topic@group@` and the filter's name. */
 const RECORDED = new ValueMap('memberFilters', jsonValues<[type: string, expression: string]>())
@@ -72,6 +73,7 @@ export class GroupFilters {
   readonly #limit: FairLimit
   /** By `topic@group`. */
   readonly #readers = new Map<string, Readers>()
+  readonly #historyWrites = new KeyedMutex()
 
   constructor(broker: Needs, term: LeaderTerm, limit: FairLimit) {
     this.#broker = broker
@@ -246,6 +248,25 @@ export class GroupFilters {
       this.#write(readers, name, null)
       if (filter !== null && former.size < FORMER_MAX) this.#addFormer(readers, name, filter)
     }
+    if (live.size > 0) this.#writeHistory(readers)
+  }
+
+  #writeHistory({ topic, group, filters }: Readers): void {
+    const { tables } = this.#broker.store
+    const { workerLeases } = this.#broker.modes
+    const key = `${topic}@${group}`
+    const all = filters.map(each => [each.expressionType, each.expression] as const).sort()
+    const length = tables.topics.get(topic)?.readQueueNums ?? 0
+    const from = Array.from({ length }, (_, queueId) =>
+      workerLeases.nextOffset({ group, topic, queueId })
+    )
+    const write = async (): Promise<void> => {
+      if (!tables.topics.has(topic) || !tables.groups.has(group)) return
+      const history = withPeriod(FILTER_HISTORY.get(tables, key) ?? [], [all, from])
+      if (history !== null) await this.#term.execute(FILTER_HISTORY.put(key, history), { group })
+    }
+    // The next update repeats it.
+    this.#historyWrites.run(key, write).catch(() => {})
   }
 
   #write({ topic, group, recorded }: Readers, name: string, filter: GroupFilter | null): void {

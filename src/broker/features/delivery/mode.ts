@@ -116,6 +116,8 @@ export interface GatewayLeases {
 
 /** Workers lease jobs, and may return them to their queue. */
 export interface WorkerLeases {
+  /** Returns the offset at which pops continue, after those that are not applied yet. */
+  nextOffset(queue: PopQueueRef): number
   leasesIn(term: LeaderTerm): TermLeases
   /**
    * Ends leases, in the entry of this tick. Resolves to whether the jobs of each outcome have

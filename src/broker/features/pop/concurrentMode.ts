@@ -89,7 +89,7 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Del
   /** Its `PopReader` serves every `PopMode`, because they advance the same consumer offsets. */
   lead(term: LeaderTerm): void {
     const { broker } = this
-    const positions = new PopPositions(broker.store, broker.platform.clock, term)
+    const positions = term.hold(new PopPositions(broker.store, broker.platform.clock, term))
     const reader = term.hold(new PopReader(broker, positions, this.#limit, this.#orders))
     term.hold(new LeaseStart(broker, term, reader))
     const inFlight = term.hold(new InFlight(broker, term))
@@ -190,6 +190,11 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Del
     const inFlight = this.broker.term.get(InFlight)
     if (job === undefined || !this.#isInBackoff(job) || inFlight.isClosed(job)) return false
     return await inFlight.returnJob(job, message.queueOffset, { destination: 'queue', delayMs: 0 })
+  }
+
+  nextOffset(queue: PopQueueRef): number {
+    const { term, store } = this.broker
+    return term.find(PopPositions)?.next(queue) ?? store.queues.nextOffset(queue)
   }
 
   leasesIn(term: LeaderTerm): InFlight {

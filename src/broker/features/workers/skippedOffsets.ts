@@ -17,6 +17,7 @@ import type { InFlightMessages } from '../../core/consumeHooks.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
 import { countSkipped } from '../../metadata/groups/index.ts'
+import { FILTER_HISTORY } from './filterHistory.ts'
 import {
   type Deleted,
   keysOf,
@@ -201,6 +202,15 @@ export async function recordSkips(
   const all = [...byQueue.values()].flat()
   if (all.length > 0 || SKIPPED.has(tables, key))
     await term.execute(SKIPPED.put(key, all.length > 0 ? all : null), { group })
+  // The present filters apply to what is read again.
+  const targets = new Map(
+    moves.filter(({ from }) => from >= 0).map(each => [each.queueId, each.to])
+  )
+  const history = FILTER_HISTORY.get(tables, key)?.map(
+    ([filters, from]) =>
+      [filters, from.map((at, id) => Math.min(at, targets.get(id) ?? at))] as const
+  )
+  if (history && targets.size > 0) await term.execute(FILTER_HISTORY.put(key, history), { group })
 }
 
 /**
@@ -215,7 +225,7 @@ export async function removeDeliveryRecords(
   { tables }: Store,
   of: Deleted
 ): Promise<void> {
-  const commands = [SKIPPED, SKIPPED_BY_FILTER].flatMap(map =>
+  const commands = [SKIPPED, SKIPPED_BY_FILTER, FILTER_HISTORY].flatMap(map =>
     keysOf(map.keys(tables), of).map(key => map.put(key, null))
   )
   await Promise.all(commands.map(command => term.execute(command, CLUSTER)))
