@@ -13,7 +13,7 @@ t.test('a simple consumer that always names one broker group', async t => {
   const a = await startCluster(t, 1, { brokerName: 'a' })
   const b = await startCluster(t, 1, { brokerName: 'b', namesrvAddr: a.nameServer })
   const { admin, nameServer } = a
-  for (const each of [a, b]) await each.topic('Started', 1)
+  for (const each of [a, b]) await each.settled().then(() => each.topic('Started', 1))
   const client = new RpcClient((await startProxy(t, nameServer)).port, 'one')
   const producer = new Producer({ producerGroup: 'PG', nameServers: nameServer })
   t.teardown(() => Promise.all([client.close(), producer.close()]))
@@ -71,7 +71,7 @@ t.test('a simple consumer that always names one broker group', async t => {
     await create('Removed')
     for (const name of BOTH) await send('Removed', name)
     const texts = [await receive('Removed', 'gone'), await receive('Removed', 'gone')]
-    t.strictSame(texts.sort(), BOTH)
+    t.strictSame(new Set(texts), new Set(BOTH))
   })
 
   t.test('reads the other one after its own has stopped', async t => {
