@@ -11,7 +11,7 @@ import { routeUpdates } from './cluster/registration/routeUpdates.ts'
 import { stateComparison } from './cluster/stateComparison.ts'
 import type { LiveConfig } from './config/index.ts'
 import type { ConsumeContext } from './consume/context.ts'
-import { PullHolds, type PullPath, pulling } from './consume/pull/index.ts'
+import { BodyConverter, PullHolds, type PullPath, pulling } from './consume/pull/index.ts'
 import type { Audit, Gate } from './core/access.ts'
 import { ConsumeHooks } from './core/consumeHooks.ts'
 import type { CoreContext } from './core/context.ts'
@@ -92,6 +92,7 @@ export abstract class CoreBroker implements ClusterContext, ConsumeContext {
   readonly offsets: OffsetService
   readonly resets: PendingResets
   readonly holds: PullHolds
+  readonly bodies: BodyConverter
   readonly consumeHooks = new ConsumeHooks()
   readonly stats: BrokerStats
   readonly rates: RuntimeRates
@@ -124,6 +125,7 @@ export abstract class CoreBroker implements ClusterContext, ConsumeContext {
     this.internalAddress = parts.internalAddress
     this.storeHost = parts.storeHost
     this.members = new MemberLinks(parts)
+    this.bodies = new BodyConverter(platform.clock)
     this.#beganMs = platform.clock.monotonicMs()
     const memory = new StateMemory(platform, () => store.raft.status().peers)
     memory.track(() => store.otherStateBytes)

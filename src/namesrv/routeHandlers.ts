@@ -1,8 +1,9 @@
 import {
+  abilitiesOf,
   type BrokerData,
+  type ClientVersion,
+  isOwnClient,
   isReadOnly,
-  LanguageCode,
-  OWN_LANGUAGE,
   type RemotingCommand,
   RequestCode,
   type RequestOf,
@@ -59,13 +60,16 @@ export function routeHandlers(context: NameServerContext): NameServerHandlers {
   const listsEnabled = (): boolean => config.values.enableTopicList
 
   /** RocketMQ's clients get RocketMQ's fields only. */
-  const internal = (language: number, listed: Iterable<BrokerData>): { internalAddrs?: string } => {
-    const internalAddrs = language === OWN_LANGUAGE ? internalAddrsOf(table, listed) : undefined
+  const internal = (
+    client: ClientVersion,
+    listed: Iterable<BrokerData>
+  ): { internalAddrs?: string } => {
+    const internalAddrs = isOwnClient(client) ? internalAddrsOf(table, listed) : undefined
     return internalAddrs === undefined ? {} : { internalAddrs }
   }
 
-  const route = ({ header, language }: RequestOf<'GET_ROUTEINFO_BY_TOPIC'>): RemotingCommand => {
-    const { topic, leadersOnly = false, canRepeat = false } = header
+  const route = (request: RequestOf<'GET_ROUTEINFO_BY_TOPIC'>): RemotingCommand => {
+    const { topic, leadersOnly = false, canRepeat = false } = request.header
     // Clients keep their last route after this error.
     if (!warmUp.isReadyFor(topic)) {
       const awaited = [...warmUp.awaitedGroups().keys()].join(', ') || 'the brokers'
@@ -74,7 +78,7 @@ export function routeHandlers(context: NameServerContext): NameServerHandlers {
     }
     const body = routeOf(context, topic, {
       leadersOnly,
-      needsAddresses: canRepeat || language === LanguageCode.GO,
+      needsAddresses: canRepeat || abilitiesOf(request).ignoresOrderConf,
       orderTopicConf: config.values.orderMessageEnable
         ? context.kv.get(ORDER_TOPIC_CONFIG, topic)
         : null,
@@ -85,7 +89,7 @@ export function routeHandlers(context: NameServerContext): NameServerHandlers {
     if (body !== null)
       return responseTo(
         RequestCode.GET_ROUTEINFO_BY_TOPIC,
-        { ...fields, ...internal(language, body.brokerDatas) },
+        { ...fields, ...internal(request, body.brokerDatas) },
         body
       )
     return response(ResponseCode.TOPIC_NOT_EXIST, `${NO_ROUTE}${topic}${NO_ROUTE_HINT}`)
@@ -154,7 +158,7 @@ export function routeHandlers(context: NameServerContext): NameServerHandlers {
       const awaitedGroups = warmUp.awaitedGroups()
       const extension = awaitedGroups.size > 0 && { awaitedGroups }
       const info = clusterInfo(table)
-      const fields = internal(request.language, info.brokerAddrTable.values())
+      const fields = internal(request, info.brokerAddrTable.values())
       return responseTo(request, fields, { ...info, ...extension })
     },
     GET_ALL_TOPIC_LIST_FROM_NAMESERVER: () =>

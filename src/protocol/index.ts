@@ -1,3 +1,4 @@
+export * from './abilities.ts'
 export * from './bodies/index.ts'
 export { ByteBlocks, UTF8_BYTES_PER_UNIT } from './byteBlocks.ts'
 export {
@@ -23,7 +24,6 @@ export { nettyKeys } from './config/nettyKeys.ts'
 export { withLongNames } from './config/optionNames.ts'
 export * from './config/propertiesFile.ts'
 export { loadYaml, type Yaml, YamlError } from './config/yaml.ts'
-export * from './dialects.ts'
 export { ProtocolError } from './errors.ts'
 export * from './frames/command.ts'
 export * from './frames/commandCodec.ts'
@@ -35,7 +35,11 @@ export { readLong } from './hot/decimal.ts'
 export { InternTable } from './hot/internTable.ts'
 export { JobHeader } from './hot/jobHeader.ts'
 export { PullHeader, PullSysFlag, pullHeaderFromCommand, scanPullHeader } from './hot/pullHeader.ts'
-export { PULL_RESPONSE_HEAD_BYTES_MAX, PullResponseWriter } from './hot/pullResponse.ts'
+export {
+  PULL_RESPONSE_HEAD_BYTES_MAX,
+  type PullResponse,
+  PullResponseWriter
+} from './hot/pullResponse.ts'
 export { scanSendHeader } from './hot/scanSend.ts'
 export * from './hot/sendHeader.ts'
 export { type SendResponse, SendResponseWriter } from './hot/sendResponse.ts'
@@ -53,6 +57,7 @@ export { BatchReader, encodeBatch } from './messages/messageBatch.ts'
 export * from './messages/messageIds.ts'
 export * from './messages/messageTypes.ts'
 export * from './messages/properties.ts'
+export * from './messages/readableBodies.ts'
 export { keptProperties, type StoreReason } from './messages/storedAgain.ts'
 export * from './messages/storeHosts.ts'
 export { MessageSysFlag, TopicPerm, TopicSysFlag } from './messages/sysFlags.ts'

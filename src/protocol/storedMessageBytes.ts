@@ -29,7 +29,7 @@ export const STORED_MESSAGE_FIXED_BYTES = 91
 export const TOPIC_BYTES_MAX = 127
 
 export const MAGIC_AT = 4
-const BODY_CRC_AT = 8
+export const BODY_CRC_AT = 8
 export const QUEUE_ID_AT = 12
 const FLAG_AT = 16
 export const QUEUE_OFFSET_AT = 20

@@ -6,7 +6,7 @@ import {
   GrantedPermissions
 } from '../gateway/index.ts'
 import type { Clock } from '../platform/index.ts'
-import { parseHostText } from '../protocol/index.ts'
+import { grpcDialectOf, parseHostText } from '../protocol/index.ts'
 import type { Call } from './call.ts'
 import type { ClientProfile } from './clients/clientProfile.ts'
 import { dateProblem } from './signedDate.ts'
@@ -63,7 +63,13 @@ export class ProxyAccess {
     )
     // Unsigned calls pass if brokers trust the address or have no access control.
     if (call.authorization !== '' && !brokers.ignoresSignatures)
-      rejectIf(dateProblem(call.dateTime, isUtcOnly ? '' : call.language, clock.wallMs()))
+      rejectIf(
+        dateProblem(
+          call.dateTime,
+          !isUtcOnly && grpcDialectOf(call).signsLocalTime === true,
+          clock.wallMs()
+        )
+      )
     this.checkOwner(call)
     const overQuota = this.#o.admission.identify(call.connection, userOf(call))
     if (overQuota !== null) throw new CallRejection(Code.TOO_MANY_REQUESTS, overQuota)

@@ -1,6 +1,6 @@
 import { LEADER_WITHIN_MS } from '../client/parts.ts'
 import type { Clock } from '../platform/index.ts'
-import { hostText, type TopicType } from '../protocol/index.ts'
+import { grpcDialectOf, hostText, type TopicType } from '../protocol/index.ts'
 import type { GrpcCall } from './grpc/grpcCall.ts'
 import { CallRejection } from './status.ts'
 import { Code } from './wire/index.ts'
@@ -26,8 +26,6 @@ export interface Call {
 
 /** Clients use the name of their machine with some numbers. */
 const ID_CHARACTERS_MAX = 1_024
-/** Java clients before 5.2 fail to start on a topic whose message type they do not know. */
-const WITHOUT_PRIORITY = /^5\.[01]\./
 
 /** Margin for the response before the client's deadline, ms. */
 const RESPONSE_MARGIN_MS = 100
@@ -38,10 +36,8 @@ export function leaderTimeoutMs({ deadlineMs }: Call, clock: Clock): number {
 }
 
 /** Returns the topic type that is reported to the client, and that it may send. */
-export function typeFor({ language, version }: Call, type: TopicType): TopicType {
-  return type === 'PRIORITY' && language === 'JAVA' && WITHOUT_PRIORITY.test(version)
-    ? 'NORMAL'
-    : type
+export function typeFor(call: Call, type: TopicType): TopicType {
+  return type === 'PRIORITY' && grpcDialectOf(call).lacksPriority ? 'NORMAL' : type
 }
 
 /** Reads headers lazily, because most calls need few of them. */

@@ -1,11 +1,12 @@
 import { hash } from 'node:crypto'
-import { type ReceivedMessage, unpackBody } from '../client/parts.ts'
+import type { ReceivedMessage } from '../client/parts.ts'
 import {
   DLQ_PREFIX,
   MESSAGE_TYPES,
   MessageProperty,
   type MessageType,
-  messageTypeOf
+  messageTypeOf,
+  unpackBody
 } from '../protocol/index.ts'
 import { timeOf } from './times.ts'
 import { DigestType, type Draft, Encoding, type Message } from './wire/index.ts'
@@ -42,8 +43,9 @@ export interface Delivery {
 }
 
 /**
- * Converts a stored message for clients of 5.x. The body is decompressed if possible, because not
- * all of them support the compressions of 4.x clients. All support gzip, which stays as stored.
+ * Converts a stored message for clients of 5.x. The body is decompressed, because not all of them
+ * support every compression. If that is impossible, it is passed on as plain: a client that fails
+ * to decompress one body drops the whole response.
  */
 export function clientMessage(message: ReceivedMessage, delivery: Delivery): MessageDraft {
   const { body, properties } = message
@@ -59,7 +61,7 @@ export function clientMessage(message: ReceivedMessage, delivery: Delivery): Mes
       messageId: message.messageId,
       // Clients write a CRC-32 in four ways.
       bodyDigest: { type: DigestType.MD5, checksum: hash('md5', body, 'hex').toUpperCase() },
-      bodyEncoding: message.undecoded === null ? Encoding.IDENTITY : Encoding.GZIP,
+      bodyEncoding: Encoding.IDENTITY,
       messageType: MESSAGE_TYPES[typeOfStored(properties)].grpc,
       bornTimestamp: timeOf(message.bornTimestamp),
       bornHost: properties.get('__BORNHOST') ?? message.bornHost,

@@ -10,6 +10,7 @@ import {
   type TlsSettings,
   withMemoryBudget
 } from '../platform/index.ts'
+import { loadZstd } from '../protocol/index.ts'
 import { serverLimitsOn } from '../remoting/index.ts'
 import { ProxyAccess } from './access.ts'
 import { Clients, type ClientsListener } from './clients/clients.ts'
@@ -177,6 +178,7 @@ export class ProxyServer {
   /** Rejects with the system error if it cannot listen (EADDRINUSE, EACCES …). */
   async start(): Promise<void> {
     const admission = this.#admission
+    await loadZstd()
     // Choose now, so that a cluster that starts later causes no doubt.
     this.#client.nameServers.cluster().catch(() => {})
     await this.#server.start({

@@ -1,7 +1,5 @@
 /** Largest distance of a signed date from the proxy's clock, minutes. */
 const SKEW_MINUTES = 5
-/** Official clients that sign their local time, although they end it with `Z`. */
-const IN_LOCAL_TIME = /^(JAVA|GO|GOLANG|PYTHON|DOTNET)$/i
 /** Offsets of the world's time zones, hours. */
 const ZONES: readonly number[] = [
   ...Array.from({ length: 27 }, (_, i) => i - 12),
@@ -13,15 +11,15 @@ const EXTENDED = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)$/
 
 /**
  * Returns why the `x-mq-date-time` of a call is rejected at `nowMs` (since 1970); null if it is
- * recent. For a `language` whose client signs local time, the current time of any zone is recent.
+ * recent. For a client that signs its local time, the current time of any zone is recent.
  */
-export function dateProblem(text: string, language: string, nowMs: number): string | null {
+export function dateProblem(text: string, isLocal: boolean, nowMs: number): string | null {
   if (text === '') return 'datetime is null.'
   const extended = text.replace(COMPACT, '$1-$2-$3T$4:$5:$6Z')
   const aheadMinutes = EXTENDED.test(extended)
     ? (Date.parse(extended) - nowMs) / 60_000
     : Number.NaN
-  const zones = IN_LOCAL_TIME.test(language) ? ZONES : [0]
+  const zones = isLocal ? ZONES : [0]
   if (zones.some(hours => Math.abs(aheadMinutes - hours * 60) <= SKEW_MINUTES)) return null
   return `the signed date ${text} is more than ${SKEW_MINUTES} minutes away from the proxy's time, ${new Date(nowMs).toISOString()}: set the client's clock`
 }

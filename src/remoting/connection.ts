@@ -13,11 +13,10 @@ import {
   encodeHost,
   hostText,
   isLongPoll,
-  OWN_LANGUAGE,
+  isOwnClient,
   type RemotingCommand,
   ResponseCode,
-  response,
-  safeResponse
+  response
 } from '../protocol/index.ts'
 import { TICK_MS } from './deadlines.ts'
 import { dispatch, encodeResponse } from './dispatch.ts'
@@ -161,7 +160,7 @@ export class SocketConnection implements OwnedConnection {
 
   respond(request: RequestHead, reply: RemotingCommand): void {
     if (this.closed || (request.flag & CommandFlag.oneway) !== 0) return
-    const safe = safeResponse(request, reply)
+    const safe = this.#endpoint.safeResponse(request, reply)
     if (safe === reply) this.#respond(request, reply)
     else if (safe !== null) this.#respondLater(request, safe)
     else {
@@ -211,12 +210,12 @@ export class SocketConnection implements OwnedConnection {
     if (opaque !== undefined) this.#record?.responded(opaque)
   }
 
-  track({ code, opaque, language }: TrackedRequest, flag: number, offset: number): void {
+  track(request: TrackedRequest, flag: number, offset: number): void {
     // Our client fails its requests at a reset, and a relay responds to those of its client.
-    if (language === OWN_LANGUAGE || this.#actsForClient || (flag & CommandFlag.oneway) !== 0)
-      return
-    if (this.#record === null && isLongPoll(code)) this.#record = this.#socket.share?.() ?? null
-    this.#record?.requested(code, opaque, language, offset)
+    if (isOwnClient(request) || this.#actsForClient || (flag & CommandFlag.oneway) !== 0) return
+    if (this.#record === null && isLongPoll(request.code))
+      this.#record = this.#socket.share?.() ?? null
+    this.#record?.requested(request, offset)
   }
 
   writeChunks(chunks: readonly Buffer[], blocks: Blocks = collectedBlocks): void {

@@ -1,4 +1,5 @@
 import type { Clock, Logger } from '../platform/index.ts'
+import type { safeResponse } from '../protocol/index.ts'
 import { BoundedLog } from './boundedLog.ts'
 import { SharedResources } from './common.ts'
 import type { DeadlineWheel } from './deadlines.ts'
@@ -46,6 +47,8 @@ export class Endpoint {
   readonly closeListeners: CloseListener[] = []
   /** Called once a second, after the connections were checked. */
   onSwept: () => void = () => {}
+  /** Only servers replace responses, so the client's package needs no table of clients. */
+  safeResponse: typeof safeResponse = (_, reply) => reply
 
   #nextConnectionId = 1
   #opaque = 0

@@ -9,6 +9,7 @@ import {
   type Socket,
   type Timer
 } from '../platform/index.ts'
+import { safeResponse } from '../protocol/index.ts'
 import { SocketConnection } from './connection.ts'
 import { Endpoint } from './endpoint.ts'
 import { CONNECTION_BYTES, type RemotingLimits, serverLimits } from './limits.ts'
@@ -71,6 +72,7 @@ export class RemotingServer {
       ...serverLimits,
       ...options.limits
     })
+    this.#endpoint.safeResponse = safeResponse
     if (options.memory !== undefined) {
       const { connections, input, output } = options.memory.shares
       connections.track(() => this.connections.size * CONNECTION_BYTES)

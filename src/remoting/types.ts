@@ -27,7 +27,7 @@ export type RequestHandler = (
  */
 export type FrameHandler = (frame: Frame, connection: Connection) => boolean
 
-export type TrackedRequest = Pick<RemotingCommand, 'code' | 'opaque' | 'language'>
+export type TrackedRequest = Pick<RemotingCommand, 'code' | 'opaque' | 'language' | 'version'>
 
 /** Space for one frame. The next `reserve` reuses the object. */
 export interface Reservation {

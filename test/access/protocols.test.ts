@@ -1,4 +1,5 @@
 // tier: fast
+
 import { connect as connectTcp } from 'node:net'
 import type rhea from 'rhea'
 import t from 'tap'
@@ -6,6 +7,7 @@ import { Admin, Producer, TransactionProducer } from '../../src/client/index.ts'
 import { ClientInstance, resolveOptions } from '../../src/client/parts.ts'
 import {
   encodeCommand,
+  grpcDialectOf,
   javaHash,
   parseOffsetMessageId,
   RequestCode,
@@ -289,7 +291,8 @@ t.test("a gRPC message's fields cannot hold further properties", async t => {
 
 t.test('gRPC rejects a signature that is not of the present', async t => {
   const nowMs = Date.UTC(2026, 5, 1, 12)
-  const isRecent = (text: string, language = ''): boolean => !dateProblem(text, language, nowMs)
+  const isRecent = (text: string, language = ''): boolean =>
+    !dateProblem(text, grpcDialectOf({ language, version: '' }).signsLocalTime === true, nowMs)
   t.ok(isRecent('20260601T120459Z', 'NODE_JS'))
   t.ok(isRecent('2026-06-01T20:01:02.123456789+08:00', 'RUST'))
   t.ok(isRecent('20260601T200400Z', 'JAVA'), 'local time in China')

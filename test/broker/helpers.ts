@@ -14,6 +14,7 @@ import {
   decodeStoredMessages,
   HeartbeatData,
   OWN_LANGUAGE,
+  OWN_VERSION,
   propertiesText,
   type RemotingCommand,
   RequestCode,
@@ -232,6 +233,19 @@ interface PullOptions {
   code?: number
 }
 
+/** The requests in which a `TestClient` passes for our client, and so gets responses unchanged. */
+const READS_AS_OWN: readonly number[] = [
+  RequestCode.PULL_MESSAGE,
+  RequestCode.LITE_PULL_MESSAGE,
+  RequestCode.POP_MESSAGE,
+  RequestCode.POP_LITE_MESSAGE,
+  RequestCode.CONSUMER_SEND_MSG_BACK,
+  RequestCode.QUERY_CONSUMER_OFFSET,
+  RequestCode.GET_MIN_OFFSET,
+  RequestCode.GET_MAX_OFFSET,
+  RequestCode.LOCK_BATCH_MQ
+]
+
 /** A client of a broker, with one connection of its own. */
 export class TestClient {
   readonly remoting: RemotingClient
@@ -262,7 +276,8 @@ export class TestClient {
         ? null
         : Object.fromEntries(Object.entries(fields).map(([key, value]) => [key, String(value)]))
     const command = request(code, ext, body)
-    command.version = this.version
+    const isOwn = this.language === OWN_LANGUAGE && READS_AS_OWN.includes(code)
+    command.version = isOwn ? OWN_VERSION : this.version
     command.language = this.language
     command.serializeType = this.serializeType
     return followsChecklist ? signed(command, SERVERS) : command

@@ -33,44 +33,50 @@ const risks = async (): Promise<string> =>
   ''
 
 t.test('each client gets only the rejections that it understands', async t => {
-  const outcomes = (code: number, language: number) =>
+  const outcomes = (code: number, language: number, version = 513) =>
     [0, 1, 2, 14, 16, 215]
-      .map(each => safeResponse({ code, language }, response(each))?.code ?? '-')
+      .map(each => safeResponse({ code, language, version }, response(each))?.code ?? '-')
       .join(' ')
   for (const code of [RequestCode.CONSUMER_SEND_MSG_BACK, RequestCode.GET_CONSUMER_LIST_BY_GROUP]) {
     t.equal(outcomes(code, GO), '0 - - - - -')
     t.equal(outcomes(code, JAVA), '0 1 2 14 16 215')
   }
+  t.equal(outcomes(RequestCode.CONSUMER_SEND_MSG_BACK, LanguageCode.PHP), '0 - - - - -')
   t.equal(outcomes(RequestCode.QUERY_CONSUMER_OFFSET, JAVA), '0 - - - 16 -')
   t.equal(outcomes(RequestCode.QUERY_CONSUMER_OFFSET, OTHER), '0 1 - - 16 -')
   t.equal(outcomes(RequestCode.LITE_PULL_MESSAGE, JAVA), '0 1 20 20 16 20')
   t.equal(outcomes(RequestCode.PULL_MESSAGE, OTHER), '0 1 2 14 16 215')
 })
 
-t.test("without a leader, Go's send-back gets no response, and C++ gets its offset", async t => {
-  const logger = new RecordingLogger()
-  const group = await Group.start(t, {}, { logger })
-  const { leader, followers } = await group.settled()
-  const last = followers[0]!
-  const [go, cpp] = [clientOf(t, GO, 'go', last), clientOf(t, CPP, 'cpp', last)]
-  const queue = { consumerGroup: 'G', topic: 'T', queueId: 0 }
-  await cpp.send('T', 'm')
-  await cpp.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, { ...queue, commitOffset: 1 })
-  await until(() => last.store.tables.consumerOffset('G', 'T', 0) === 1)
-  last.config.update([['forwardHoldMillis', '0']])
-  await Promise.all([group.kill(leader), group.kill(followers[1]!)])
-  const responses: RemotingCommand[] = []
-  go.invoke(RequestCode.CONSUMER_SEND_MSG_BACK, { offset: 0, group: 'G', delayLevel: 0 }).then(
-    each => responses.push(each),
-    () => {}
-  )
-  await until(() => logger.messages('warn').some(text => text.startsWith('LMQ7060')))
-  t.equal((await go.send('T', 'm')).code, ResponseCode.SERVICE_NOT_AVAILABLE)
-  t.strictSame(responses, [])
-  t.match(await cpp.invoke(RequestCode.QUERY_CONSUMER_OFFSET, queue), {
-    extFields: { offset: '1' }
-  })
-})
+t.test(
+  "without a leader, Go's send-back gets no response, and others get their offset",
+  async t => {
+    const logger = new RecordingLogger()
+    const group = await Group.start(t, {}, { logger })
+    const { leader, followers } = await group.settled()
+    const last = followers[0]!
+    const [go, cpp] = [clientOf(t, GO, 'go', last), clientOf(t, CPP, 'cpp', last)]
+    const queue = { consumerGroup: 'G', topic: 'T', queueId: 0 }
+    await cpp.send('T', 'm')
+    await cpp.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, { ...queue, commitOffset: 1 })
+    await until(() => last.store.tables.consumerOffset('G', 'T', 0) === 1)
+    last.config.update([['forwardHoldMillis', '0']])
+    await Promise.all([group.kill(leader), group.kill(followers[1]!)])
+    const responses: RemotingCommand[] = []
+    go.invoke(RequestCode.CONSUMER_SEND_MSG_BACK, { offset: 0, group: 'G', delayLevel: 0 }).then(
+      each => responses.push(each),
+      () => {}
+    )
+    await until(() => logger.messages('warn').some(text => text.startsWith('LMQ7060')))
+    t.equal((await go.send('T', 'm')).code, ResponseCode.SERVICE_NOT_AVAILABLE)
+    t.strictSame(responses, [])
+    const ons = Object.assign(clientOf(t, JAVA, 'ons', last), { version: 121 })
+    for (const client of [cpp, ons, clientOf(t, LanguageCode.PHP, 'unknown', last)])
+      t.match(await client.invoke(RequestCode.QUERY_CONSUMER_OFFSET, queue), {
+        extFields: { offset: '1' }
+      })
+  }
+)
 
 t.test("a follower forwards the leader's rejection of a malformed offset query", async t => {
   const { followers } = await (await Group.start(t)).settled()
@@ -95,7 +101,7 @@ t.test('a member is filtered neither by the tags of another, nor of one that has
   await subscribe()
   t.strictSame(await read(go), ['paid'])
   t.ok((await read(java)).includes('refunded'))
-  t.match(await risks(), '"client0" of tags: its subscription differs')
+  t.match(await risks(), '"client0" of tags: pulling with a subscription that differs')
   await go.invoke(RequestCode.UNREGISTER_CLIENT, { clientID: go.id, consumerGroup: 'tags' })
   t.ok((await read(java)).includes('refunded'))
   await subscribe()

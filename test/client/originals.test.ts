@@ -1,4 +1,5 @@
 // tier: default
+
 import { readFileSync } from 'node:fs'
 import { crc32 } from 'node:zlib'
 import t from 'tap'
@@ -14,8 +15,7 @@ import {
   nearbyAllocation,
   splitBatch
 } from '../../src/client/index.ts'
-import { compressorOf, unpackBody } from '../../src/client/message/compression.ts'
-import { decodeLz4Frame } from '../../src/client/message/lz4.ts'
+import { compressorOf } from '../../src/client/message/compression.ts'
 import { LatencyFaults } from '../../src/client/send/latency.ts'
 import { roundRobin } from '../../src/client/send/sender.ts'
 import {
@@ -27,7 +27,8 @@ import {
   TraceMessageKind,
   TraceOutcome
 } from '../../src/client/trace/traceRecords.ts'
-import { compareText, MessageSysFlag } from '../../src/protocol/index.ts'
+import { compareText, MessageSysFlag, unpackBody } from '../../src/protocol/index.ts'
+import { decodeLz4 } from '../../src/protocol/messages/lz4.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 
 /** Made with RocketMQ's Java client 5.3.3; 4.9.8 divides queues in the same way. */
@@ -136,19 +137,19 @@ t.test('bodies are unpacked whichever of the compressions made them', async t =>
 t.test('a damaged LZ4 frame is an error, whatever the damage', async t => {
   const whole = bytes('packedLZ4')
   for (let length = 0; length < whole.length - 4; length++) {
-    t.throws(() => decodeLz4Frame(whole.subarray(0, length), 1_000_000), `${length} bytes`)
+    t.throws(() => decodeLz4(whole.subarray(0, length), 1_000_000), `${length} bytes`)
   }
   for (let at = 0; at < whole.length; at++) {
     const damaged = Buffer.from(whole)
     damaged[at] = damaged[at]! ^ 0xff
     // Some damage is only in text; none may hang or go past the limit.
     try {
-      t.ok(decodeLz4Frame(damaged, 100_000).length <= 100_000)
+      t.ok(decodeLz4(damaged, 100_000).length <= 100_000)
     } catch (error) {
       t.type(error, RangeError, `byte ${at}`)
     }
   }
-  t.throws(() => decodeLz4Frame(whole, 100), { message: /exceeds 100 bytes/ })
+  t.throws(() => decodeLz4(whole, 100), { message: /exceeds 100 bytes/ })
   t.strictSame(unpackBody(whole.subarray(0, 50), 0x101).undecoded, 'LZ4')
 })
 

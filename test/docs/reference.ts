@@ -8,6 +8,7 @@ import { logCodes } from '../../src/admin/codes/index.ts'
 import { ALL_COMMANDS } from '../admin/examples.ts'
 import { FAILOVER_PAGE, failoverPage } from '../programs/interop/faults/table.ts'
 import { INTEGRATIONS_PAGE, integrationsPage } from '../programs/interop/results.ts'
+import { CLIENTS_PAGE, clientsPage } from './clientsSection.ts'
 import { COMPATIBILITY_PAGE, compatibilityPage } from './differencesSection.ts'
 import { figurePages } from './figures.ts'
 import { code, page, table, text } from './markdown.ts'
@@ -164,6 +165,7 @@ export const referencePages: Readonly<Record<string, () => string>> = {
   'docs/reference/codes.md': codesPage,
   'docs/reference/protocol.md': protocolPage,
   'docs/reference/topic-kinds.md': topicKindsPage,
+  [CLIENTS_PAGE]: clientsPage,
   [COMPATIBILITY_PAGE]: compatibilityPage,
   [FAILOVER_PAGE]: failoverPage,
   [INTEGRATIONS_PAGE]: integrationsPage,

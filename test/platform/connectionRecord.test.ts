@@ -34,9 +34,9 @@ function connection(memory = Buffer.alloc(RECORD_BYTES), id = ID) {
 
 t.test('a request is open until the kernel has its whole response', async t => {
   const { record, afterCrash } = connection()
-  const pull = { code: 11, language: 9, opaque: -1, offset: 2 ** 50 }
-  record.requested(11, -1, 9, 2 ** 50)
-  record.requested(10, 2, 9, 0)
+  const pull = { code: 11, language: 9, version: 317, opaque: -1, offset: 2 ** 50 }
+  record.requested(pull, pull.offset)
+  record.requested({ ...pull, code: 10, opaque: 2 }, 0)
   record.responded(2)
   record.writing(50, true)
   t.equal(afterCrash(0, 0)?.requests.length, 2)
@@ -68,18 +68,19 @@ t.test('a frame that is larger than the record makes it void until its end', asy
 t.test('slots are reused, and too many open requests make the record void', async t => {
   const { record, afterCrash } = connection()
   for (let opaque = 0; opaque < 5000; opaque += 1) {
-    record.requested(11, opaque, 0, 0)
+    record.requested({ code: 11, opaque, language: 0, version: 0 }, 0)
     record.responded(opaque)
     record.flushed()
   }
   t.strictSame(afterCrash(0, 0)?.requests, [])
-  for (let opaque = 0; opaque < 5000; opaque += 1) record.requested(11, opaque, 0, 0)
+  for (let opaque = 0; opaque < 5000; opaque += 1)
+    record.requested({ code: 11, opaque, language: 0, version: 0 }, 0)
   t.equal(afterCrash(0, 0), null)
 })
 
 t.test('no connection gets the requests of another that had its memory', async t => {
   const earlier = connection(undefined, ID - 1)
-  earlier.record.requested(11, 1, 0, 0)
+  earlier.record.requested({ code: 11, opaque: 1, language: 0, version: 0 }, 0)
   t.equal(earlier.afterCrash(0, 0), null)
   t.strictSame(connection(earlier.memory).afterCrash(0, 0)?.requests, [])
 })

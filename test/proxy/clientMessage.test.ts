@@ -76,7 +76,7 @@ t.test('times keep their milliseconds', async t => {
   t.equal(converted({}).systemProperties?.deliveryTimestamp, undefined)
 })
 
-t.test('only a body that could not be decompressed is marked as compressed', async t => {
+t.test('no body is marked as compressed, because a client may drop the response at it', async t => {
   t.equal(converted({}).systemProperties?.bodyEncoding, Encoding.IDENTITY)
-  t.equal(converted({}, { undecoded: 'ZSTD' }).systemProperties?.bodyEncoding, Encoding.GZIP)
+  t.equal(converted({}, { undecoded: 'ZSTD' }).systemProperties?.bodyEncoding, Encoding.IDENTITY)
 })

@@ -3,7 +3,7 @@ import t from 'tap'
 import { SubscriptionGroupConfig } from '../../src/protocol/index.ts'
 import { consumerSettings } from '../../src/proxy/clients/settings.ts'
 import { msOf } from '../../src/proxy/times.ts'
-import { Language, Settings } from '../../src/proxy/wire/index.ts'
+import { LANGUAGE_NAMES, Settings } from '../../src/proxy/wire/index.ts'
 
 const clientSettings = (language = 1, version = ''): Settings =>
   Settings.decode(
@@ -69,7 +69,10 @@ t.test('the Node.js client waits at least as long as an ordered or lite group de
   /** Returns the first delays as version 1.0.8 calculates them, ms. */
   const delaysMs = (given: Partial<SubscriptionGroupConfig>, version = '1.0.8'): number[] => {
     const group = SubscriptionGroupConfig.of(given)
-    const { backoffPolicy } = consumerSettings(clientSettings(Language.NODE_JS, version), group)
+    const { backoffPolicy } = consumerSettings(
+      clientSettings(LANGUAGE_NAMES.indexOf('NODE_JS'), version),
+      group
+    )
     const { initial, max, multiplier } = backoffPolicy!.exponentialBackoff!
     return [0, 1, 2, 3].map(i => Math.min(initial!.seconds! * multiplier! ** i, max!.seconds!))
   }
@@ -85,7 +88,7 @@ t.test('the Python client gets a formula as a list, in whole seconds if it waits
   const delaysMs = (consumeMessageOrderly: boolean): number[] => {
     const given = { consumeMessageOrderly, retryMaxTimes: 3, groupRetryPolicy: EXPONENTIAL }
     const settings = consumerSettings(
-      clientSettings(Language.PYTHON),
+      clientSettings(LANGUAGE_NAMES.indexOf('PYTHON')),
       SubscriptionGroupConfig.of(given)
     )
     return settings.backoffPolicy!.customizedBackoff!.next!.map(time => msOf(time as never, 0))

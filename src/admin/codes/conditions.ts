@@ -294,6 +294,13 @@ export const conditionsCodes: LogCodes = {
     remedy:
       'Give all members the same filter, and reset the group to the named time if it needs the messages. Then run `mqadmin clearSkippedMessages`.'
   },
+  LMQ4052: {
+    level: 'warn',
+    summary:
+      'Consumers were given compressed bodies that neither they nor this broker can decompress (`unreadableBodies`).',
+    remedy:
+      'The body is damaged, or has over 15 MiB. A pulling consumer may have skipped it, but no other message. Find it with `queryMsgByOffset`, and have its producer send it again with zlib.'
+  },
   LMQ4055: {
     level: 'error',
     summary: 'A broker group of the cluster is missing (`groupMissing`).',

@@ -5,7 +5,7 @@ import type { ListedMembers } from '../features/listedMembers/index.ts'
 import type { CopiedMaster } from '../features/migration/copiedMaster.ts'
 
 /** A member as operators see it: with its accounts, site, slaves and migration. */
-export interface MemberContext extends ExchangeContext {
+export interface MemberContext extends ExchangeContext, Pick<DeliveryContext, 'bodies'> {
   /** The RocketMQ master that the group copies; null if there is none. */
   readonly migration: CopiedMaster | null
   readonly listedMembers: ListedMembers

@@ -1,20 +1,10 @@
 import * as zlib from 'node:zlib'
 import { MessageSysFlag } from '../../protocol/index.ts'
 import { badArgument } from '../errors.ts'
-import { decodeLz4Frame } from './lz4.ts'
-
-/** Largest uncompressed body: a few bytes can expand to gigabytes. */
-const BODY_BYTES_MAX = 64 * 1_048_576
-/** Compression of message bodies. Clients before 5.0 support zlib only. */
-export type Compression = 'ZLIB' | 'LZ4' | 'ZSTD'
-
-/** Compression by the bits of the flag; 0 is written by clients before 5.0. */
-const KINDS: readonly Compression[] = ['ZLIB', 'LZ4', 'ZSTD', 'ZLIB']
 
 /** Available from Node.js 22.15. */
 const zstd = zlib as unknown as {
   zstdCompressSync?: (data: Uint8Array, options: object) => Buffer
-  zstdDecompressSync?: (data: Uint8Array, options: { maxOutputLength: number }) => Buffer
 }
 const ZSTD_LEVEL_PARAMETER = 100
 
@@ -45,36 +35,4 @@ export function compressorOf(kind: 'zlib' | 'zstd', level: number): Compressor {
     sysFlag: MessageSysFlag.compressed | MessageSysFlag.compressionZstd,
     pack: body => pack(body, { params: { [ZSTD_LEVEL_PARAMETER]: level } })
   }
-}
-
-/** Returns the compression of a stored body; null for none. */
-export function compressionOf(sysFlag: number): Compression | null {
-  if ((sysFlag & MessageSysFlag.compressed) === 0) return null
-  return KINDS[(sysFlag & MessageSysFlag.compressionMask) >> 8] ?? 'ZLIB'
-}
-
-/**
- * Decompresses a body. If that fails, `undecoded` names the compression and the body stays as it
- * was.
- */
-export function unpackBody(
-  body: Buffer,
-  sysFlag: number
-): { body: Buffer; undecoded: Compression | null } {
-  const kind = compressionOf(sysFlag)
-  if (kind === null) return { body, undecoded: null }
-  try {
-    return { body: unpack(kind, body), undecoded: null }
-  } catch {
-    // Let the consumer handle a corrupt body, because discarding the message would be worse.
-    return { body, undecoded: kind }
-  }
-}
-
-function unpack(kind: Compression, body: Buffer): Buffer {
-  if (kind === 'LZ4') return decodeLz4Frame(body, BODY_BYTES_MAX)
-  const limit = { maxOutputLength: BODY_BYTES_MAX }
-  if (kind === 'ZLIB') return zlib.inflateSync(body, limit)
-  if (zstd.zstdDecompressSync === undefined) throw new Error('this Node.js has no zstd')
-  return zstd.zstdDecompressSync(body, limit)
 }

@@ -1,4 +1,6 @@
 import {
+  type Compression,
+  compressionOf,
   decodeStoredMessages,
   encodeHost,
   type Host,
@@ -6,10 +8,10 @@ import {
   MessageProperty,
   type MessageQueue,
   offsetMessageId,
-  type StoredMessage
+  type StoredMessage,
+  unpackBody
 } from '../../protocol/index.ts'
 import { badArgument } from '../errors.ts'
-import { type Compression, compressionOf, unpackBody } from './compression.ts'
 import { jsonOf } from './json.ts'
 
 /** A received message. */

@@ -7,11 +7,11 @@ import {
   RequestCode,
   ResponseCode,
   replyTopic,
-  response
+  response,
+  unpackBody
 } from '../../protocol/index.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import { badArgument, ClientError, closedError, withCallSite } from '../errors.ts'
-import { unpackBody } from '../message/compression.ts'
 import { jsonOf } from '../message/json.ts'
 import type { SystemMetadata } from '../message/outgoing.ts'
 import { checkReceived, type ReceivedMessage } from '../message/received.ts'

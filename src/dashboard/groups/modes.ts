@@ -1,6 +1,6 @@
 /** How a group receives its messages. Heartbeats do not say it: workers register as `push`. */
 import type { ConsumerConnection } from '../../client/index.ts'
-import { softwareOf } from '../clients/software.ts'
+import { isProgram } from '../clients/software.ts'
 import type { OutstandingCounts } from './open.ts'
 
 export const MODES = ['push', 'pull', 'pop', 'worker', 'gRPC push', 'gRPC simple'] as const
@@ -15,7 +15,7 @@ export function modeOf(
   const { connectionSet, consumeType } = connection
   const isPush = consumeType === 'CONSUME_PASSIVELY'
   const allRun = (program: string): boolean =>
-    connectionSet.every(member => softwareOf(member).language === program)
+    connectionSet.every(member => isProgram(member, program))
   if (allRun('ledgermq-proxy')) return isPush ? 'gRPC push' : 'gRPC simple'
   if (isPush && (isLeased || isPopping) && allRun('ledgermq-client')) return 'worker'
   if (isPopping || consumeType === 'CONSUME_POP') return 'pop'

@@ -6,7 +6,7 @@ import { parseProxyHeader, setClient } from '../../platform/sockets/proxyProtoco
 import type { Encryption } from '../../platform/tls/encryption.ts'
 import {
   CommandFlag,
-  OWN_LANGUAGE,
+  isOwnClient,
   type RemotingCommand,
   request,
   response
@@ -372,16 +372,17 @@ export class SupervisorRelay {
   #forwardRequests(): void {
     for (let frame = this.#requests.next(); frame !== null; frame = this.#requests.next()) {
       const command = decodeCommand(frame)
-      const { code, opaque, flag, extFields, language } = command
+      const { code, opaque, flag, extFields, language, version } = command
       const effect = protocol.declarations.get(code)?.effect
-      this.#isKept ||= language !== OWN_LANGUAGE && (effect === 'pulls' || effect === 'polls')
+      this.#isKept ||= !isOwnClient(command) && (effect === 'pulls' || effect === 'polls')
       this.#isBound ||= protocol.bindsClient(command)
       if ((flag & (CommandFlag.response | CommandFlag.oneway)) === 0) {
         const bytes = REQUEST_BYTES + frame.header.length
         this.#removePending(opaque)
         this.#pendingBytes += bytes
-        this.#pending.set(opaque, { ...response(code, null, extFields), opaque, language, bytes })
-        if (protocol.mayGetNoResponse({ code, language }))
+        const head = { opaque, language, version, bytes }
+        this.#pending.set(opaque, { ...response(code, null, extFields), ...head })
+        if (protocol.mayGetNoResponse(command))
           this.#expiries.set(opaque, performance.now() + SILENCE_MS)
       }
       if (this.#member?.write(bytesOf(frame)) === false) this.#client.pause()

@@ -1,6 +1,7 @@
 /** Reads a running RocketMQ broker or DLedger group, and changes nothing. */
 import { forEachConcurrently, reasonOf } from '../../platform/index.ts'
 import {
+  abilitiesOf,
   ClusterInfo,
   ConsumerConnection,
   type Credentials,
@@ -98,7 +99,13 @@ export function isLedger(settings: ReadonlyMap<string, string>): boolean {
 export async function findClients(
   master: RemoteBroker,
   { groups }: SharedSettings
-): Promise<{ clients: SourceClient[]; kinds: ClientKind[]; broadcasting: string[] }> {
+): Promise<{
+  clients: SourceClient[]
+  kinds: ClientKind[]
+  broadcasting: string[]
+  untested: string[]
+}> {
+  const untested = new Set<string>()
   const kinds = new Map<string, ClientKind>()
   const byId = new Map<string, SourceClient>()
   const add = (
@@ -110,6 +117,7 @@ export async function findClients(
     byId.set(client.clientId, { clientId: client.clientId, address, group })
     const [language, version] = [languageName(client.language), versionName(client.version)]
     const key = `${language} ${version}`
+    if (!abilitiesOf(client).isTestedInCutover) untested.add(key)
     const kind = kinds.get(key) ?? { language, version, producerGroups: [], consumerGroups: [] }
     kinds.set(key, kind)
     if (!kind[list].includes(group)) kind[list].push(group)
@@ -131,5 +139,10 @@ export async function findClients(
       add(client, client.clientAddr, 'consumerGroups', consumerGroup)
     if (messageModel === 'BROADCASTING') broadcasting.push(consumerGroup)
   })
-  return { clients: [...byId.values()], kinds: [...kinds.values()], broadcasting }
+  return {
+    clients: [...byId.values()],
+    kinds: [...kinds.values()],
+    broadcasting,
+    untested: [...untested]
+  }
 }

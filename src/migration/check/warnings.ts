@@ -87,14 +87,13 @@ export function topicWarnings({ topics }: SharedSettings): string[] {
 }
 
 export function clientWarnings({
-  kinds,
+  untested,
   broadcasting
 }: Awaited<ReturnType<typeof findClients>>): string[] {
   const warnings: string[] = []
-  const others = [...new Set(kinds.map(({ language }) => language))].filter(name => name !== 'JAVA')
-  if (others.length > 0)
+  if (untested.length > 0)
     warnings.push(
-      `The cutover was tested with Java clients, not with ${others.join(', ')}: see docs/start/clients.md`
+      `The cutover was tested with Java clients, not with ${untested.join(', ')}: see docs/start/clients.md`
     )
   if (broadcasting.length > 0)
     warnings.push(

@@ -2,7 +2,8 @@
  * Pulled messages, read in place. Decoding all their fields would be a seventh of a gateway's work,
  * and a session that is catching up needs few of them.
  */
-import { type PulledReader, unpackBody } from '../../client/parts.ts'
+
+import type { PulledReader } from '../../client/parts.ts'
 import {
   ByteRange,
   DRAINED_FROM,
@@ -18,7 +19,8 @@ import {
   isStoredMessage,
   MessageProperty,
   PropertyFinder,
-  ProtocolError
+  ProtocolError,
+  unpackBody
 } from '../../protocol/index.ts'
 import { EAGER_PROPERTIES, Name, ReadMessage } from '../packets/message.ts'
 

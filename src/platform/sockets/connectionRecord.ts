@@ -29,8 +29,9 @@ const Head = {
   /** Stream positions before and after the last write, if a frame ends there. */
   writeStart: 4,
   writeEnd: 5,
-  /** The language that the client declares. */
-  language: 6
+  /** The language and version that the client declares. */
+  language: 6,
+  version: 7
 } as const
 
 /** Bytes that all processes together have read from a connection, and written to it. */
@@ -44,6 +45,7 @@ export interface OpenRequest {
   readonly code: number
   readonly opaque: number
   readonly language: number
+  readonly version: number
   /** The queue offset of a pull. */
   readonly offset: number
 }
@@ -98,7 +100,10 @@ export class ConnectionRecord implements ReceiveBuffer {
   }
 
   /** Adds a request, unless it is known. Too many make the record void. */
-  requested(code: number, opaque: number, language: number, offset: number): void {
+  requested(
+    { code, opaque, language, version }: Omit<OpenRequest, 'offset'>,
+    offset: number
+  ): void {
     if (this.#slots.has(opaque)) return
     const end = this.#doubles[Head.slotsEnd]!
     const slot = this.#freeSlots.pop() ?? end
@@ -108,6 +113,7 @@ export class ConnectionRecord implements ReceiveBuffer {
     }
     this.#slots.set(opaque, slot)
     this.#doubles[Head.language] = language
+    this.#doubles[Head.version] = version
     this.#doubles[2 * slot + 1] = offset
     this.#integers[4 * slot + 1] = opaque
     this.#integers[4 * slot] = code
@@ -159,13 +165,13 @@ export function readConnectionRecord(
   const endsFrame = written === doubles[Head.writeStart] || written === doubles[Head.writeEnd]
   if (doubles[Head.id] !== id || !hasInput || !endsFrame) return null
   const requests: OpenRequest[] = []
-  const language = doubles[Head.language]!
+  const sender = { language: doubles[Head.language]!, version: doubles[Head.version]! }
   for (let slot = FIRST_SLOT; slot < doubles[Head.slotsEnd]!; slot += 1) {
     const code = integers[4 * slot]!
     if (code !== FREE)
       requests.push({
         code,
-        language,
+        ...sender,
         opaque: integers[4 * slot + 1]!,
         offset: doubles[2 * slot + 1]!
       })

@@ -15,6 +15,14 @@ export const CommandFlag = { response: 1, oneway: 2 } as const
 export const OWN_VERSION = Version.V5_5_0
 export const OWN_LANGUAGE = LanguageCode.OTHER
 
+/** The header fields by which a remoting client is recognized. */
+export type ClientVersion = Readonly<Pick<RemotingCommand, 'language' | 'version'>>
+
+/** Returns whether a client is LedgerMQ's, which knows our extensions. See also `abilitiesOf`. */
+export function isOwnClient(sender: Partial<ClientVersion>): boolean {
+  return sender.language === OWN_LANGUAGE && sender.version === OWN_VERSION
+}
+
 /** A frame's content, decoded. */
 export interface RemotingCommand {
   /** Request or response code. */

@@ -1,5 +1,6 @@
-import { deflateSync, inflateSync } from 'node:zlib'
+import * as zlib from 'node:zlib'
 import { ProtocolError } from '../errors.ts'
+import { decodeLz4, isLz4Frame } from './lz4.ts'
 import { MessageSysFlag } from './sysFlags.ts'
 
 /** Size from which clients compress bodies (`DefaultMQProducer.compressMsgBodyOverHowmuch`). */
@@ -8,7 +9,7 @@ const ZLIB_LEVEL = 5
 
 /** Compresses a body with zlib. Its message must have `COMPRESSED_SYS_FLAG` set. */
 export function compressBody(body: Uint8Array): Buffer {
-  return deflateSync(body, { level: ZLIB_LEVEL })
+  return zlib.deflateSync(body, { level: ZLIB_LEVEL })
 }
 
 export const COMPRESSED_SYS_FLAG = MessageSysFlag.compressed | MessageSysFlag.compressionZlib
@@ -16,7 +17,7 @@ export const COMPRESSED_SYS_FLAG = MessageSysFlag.compressed | MessageSysFlag.co
 /** Unpacks a zlib stream of at most `maxBytes` plain bytes. */
 export function inflateLimited(packed: Uint8Array, maxBytes: number): Buffer {
   try {
-    return inflateSync(packed, { maxOutputLength: maxBytes })
+    return zlib.inflateSync(packed, { maxOutputLength: maxBytes })
   } catch (error) {
     throw new ProtocolError(
       'LMQ_BAD_BODY',
@@ -24,4 +25,83 @@ export function inflateLimited(packed: Uint8Array, maxBytes: number): Buffer {
       { cause: error }
     )
   }
+}
+
+/** Largest uncompressed body: a few bytes can expand to gigabytes. */
+const BODY_BYTES_MAX = 64 * 1_048_576
+/** Compression of message bodies. Clients before 4.9.4 support zlib only. */
+export type Compression = 'ZLIB' | 'LZ4' | 'ZSTD'
+
+/** Compression by the bits of the flag; 0 is written by clients before 4.9.4. */
+const KINDS: readonly Compression[] = ['ZLIB', 'LZ4', 'ZSTD', 'ZLIB']
+const ZSTD_MAGIC = 0xfd2fb528
+
+/** The formats of compressed bodies, as bits. `unknown` is not the one that its flag names. */
+export const Codec = { zlib: 1, lz4Frame: 2, lz4Block: 4, zstd: 8, unknown: 16 } as const
+
+type Decompress = (data: Uint8Array, options: { maxOutputLength: number }) => Buffer
+
+/** Node.js has it from 22.15 on. */
+let decompressZstd = (zlib as { zstdDecompressSync?: Decompress }).zstdDecompressSync
+
+export function hasZstd(): boolean {
+  return decompressZstd !== undefined
+}
+
+/** Lets a server decompress zstd on any Node.js. It never rejects. */
+export async function loadZstd(): Promise<void> {
+  if (hasZstd()) return
+  const decoder = await import('zstddec')
+    .then(({ ZSTDDecoder }) => new ZSTDDecoder())
+    .then(each => each.init().then(() => each))
+    .catch(() => null)
+  decompressZstd = (data, { maxOutputLength }) => {
+    // The decoder reports an error as an empty result.
+    const plain = decoder?.decode(data, maxOutputLength)
+    if (!plain?.length) throw new RangeError('the zstd frame is corrupt or too large')
+    return Buffer.from(plain.buffer)
+  }
+}
+
+/** Returns the compression of a stored body; null for none. */
+export function compressionOf(sysFlag: number): Compression | null {
+  if ((sysFlag & MessageSysFlag.compressed) === 0) return null
+  return KINDS[(sysFlag & MessageSysFlag.compressionMask) >> 8] ?? 'ZLIB'
+}
+
+/** Returns the `Codec` of a compressed body, by its flag and its first bytes. */
+export function codecOf(body: Buffer, sysFlag: number): number {
+  const kind = KINDS[(sysFlag & MessageSysFlag.compressionMask) >> 8]
+  if (body.length < 4 || kind === undefined) return Codec.unknown
+  if (kind === 'LZ4') return isLz4Frame(body) ? Codec.lz4Frame : Codec.lz4Block
+  if (kind === 'ZSTD') return body.readUInt32LE(0) === ZSTD_MAGIC ? Codec.zstd : Codec.unknown
+  // RFC 1950, 2.2: the method is 8, and the first two bytes are a multiple of 31.
+  return body[0]! % 16 === 8 && body.readUInt16BE(0) % 31 === 0 ? Codec.zlib : Codec.unknown
+}
+
+/**
+ * Decompresses a body to at most `bytesMax`. If that fails, `undecoded` names the compression and
+ * the body stays as it was.
+ */
+export function unpackBody(
+  body: Buffer,
+  sysFlag: number,
+  bytesMax = BODY_BYTES_MAX
+): { body: Buffer; undecoded: Compression | null } {
+  const kind = compressionOf(sysFlag)
+  if (kind === null) return { body, undecoded: null }
+  try {
+    return { body: unpack(kind, body, bytesMax), undecoded: null }
+  } catch {
+    // Let the consumer handle a corrupt body, because discarding the message would be worse.
+    return { body, undecoded: kind }
+  }
+}
+
+function unpack(kind: Compression, body: Buffer, maxOutputLength: number): Buffer {
+  if (kind === 'LZ4') return decodeLz4(body, maxOutputLength)
+  // It also reads gzip, which RocketMQ's proxy stores under this flag.
+  if (kind === 'ZLIB') return zlib.unzipSync(body, { maxOutputLength })
+  if (decompressZstd === undefined) throw new Error('this Node.js has no zstd')
+  return decompressZstd(body, { maxOutputLength })
 }

@@ -37,7 +37,7 @@ export const EFFECTS = {
 export const DEFERRALS = {
   errorCode: 'An error, after which clients retry or report the failure.',
   silence: 'No response, because clients would take an error for a result.',
-  silenceForGo: 'An error, but no response to the Go client, which ignores the response code.',
+  silenceForGo: 'An error, but no response to a client that may ignore its code, as Go does.',
   emptyPull: 'A delayed empty result at the same offset. After an error, clients forget a seek.'
 } as const
 

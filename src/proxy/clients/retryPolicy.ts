@@ -3,10 +3,10 @@
  * the wait to the brokers, and the proxy corrects their delays. Ordered and lite ones wait
  * themselves, so only the policy that they are sent can make them wait long enough.
  */
-import { retriesOf, type SubscriptionGroupConfig } from '../../protocol/index.ts'
+import { grpcDialectOf, retriesOf, type SubscriptionGroupConfig } from '../../protocol/index.ts'
 import { liteParentOf } from '../lite/liteGroups.ts'
 import { timeOf } from '../times.ts'
-import { type Draft, Language, type RetryPolicy, type Settings } from '../wire/index.ts'
+import { type Draft, LANGUAGE_NAMES, type RetryPolicy, type Settings } from '../wire/index.ts'
 
 export type PolicyDraft = Draft<typeof RetryPolicy>
 
@@ -18,8 +18,6 @@ const DEFAULT_DELAYS_MS = [
 const DEFAULT_FORMULA: Formula = { initial: 5000, max: 7_200_000, multiplier: 2 }
 /** Longest list of delays that is calculated. Clients repeat its last one. */
 const DELAYS_MAX = 256
-/** Versions of the Node.js client that take the seconds of a formula for milliseconds. */
-const MISREADS_SECONDS = /^1\.0\.[0-8]$/
 
 /** Exponential delays, ms. */
 interface Formula {
@@ -58,17 +56,19 @@ export function retryPolicyFor(
     maxAttempts,
     customizedBackoff: { next: delaysMs.map(timeOf) }
   })
-  switch (userAgent?.language) {
+  const language = LANGUAGE_NAMES[userAgent?.language ?? 0] ?? ''
+  const dialect = grpcDialectOf({ language, version: userAgent?.version ?? '' })
+  switch (dialect.retryPolicy) {
     // It ignores a list, and then dead-letters an ordered message at its first failure.
-    case Language.NODE_JS: {
+    case 'formula': {
       const delaysMs = delaysOf(group)
       const shortest = Math.min(...delaysMs)
       if (!waitsItself) return exponential({ initial: shortest, max: shortest, multiplier: 1 })
-      const scale = MISREADS_SECONDS.test(userAgent.version) ? 1000 : 1
+      const scale = dialect.misreadsSeconds ? 1000 : 1
       return exponential(formula ?? formulaAbove(delaysMs), scale)
     }
     // It ignores a formula together with its attempts, and fractions of a second.
-    case Language.PYTHON:
+    case 'list':
       return customized(delaysOf(group).map(ms => (waitsItself ? Math.ceil(ms / 1000) * 1000 : ms)))
     default:
       return formula === null ? customized(listOf(group)) : exponential(formula)

@@ -4,15 +4,15 @@ import { type Backend, TtlCache } from '../../client/parts.ts'
 import type { AccessCheck } from '../../gateway/index.ts'
 import {
   AccessField,
+  abilitiesOf,
   declarations,
   encodeHost,
   fieldText,
   hostText,
   isLongPoll,
+  isOwnClient,
   isTemporary,
-  LanguageCode,
   needsKeeping,
-  OWN_LANGUAGE,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
@@ -147,7 +147,7 @@ export class RemotingProxy {
     const inputBytes = memory === null ? headBytes + bodyBytes : bodyBytes
     if (!isPoll && inputBytes > 0) this.#server.retainInput(connection, inputBytes, reply)
     if (!declarations.get(request.code)?.emptyPull) return reply
-    if (request.language === OWN_LANGUAGE) return reply.then(this.#deferIfFull)
+    if (isOwnClient(request)) return reply.then(this.#deferIfFull)
     return reply.then(pulled => this.#withOwnHost(this.#deferIfFull(pulled), request, connection))
   }
 
@@ -162,12 +162,12 @@ export class RemotingProxy {
   /** Makes this proxy the store host of pulled messages, where clients send them back. */
   async #withOwnHost(
     reply: RemotingCommand | null,
-    { language }: RemotingCommand,
+    request: RemotingCommand,
     { localHost }: Connection
   ): Promise<RemotingCommand | null> {
     if (reply?.code !== ResponseCode.SUCCESS || reply.body === null) return reply
-    // A send-back of C++ names neither broker nor topic, so its group would be unknown here.
-    if (language === LanguageCode.CPP && (await this.#brokers.names()).length > 1) return reply
+    if (!abilitiesOf(request).addressesSendBack && (await this.#brokers.names()).length > 1)
+      return reply
     const name = this.#settings.remotingAccessAddr
     const ip = name ? await this.#accessIp.get(name).catch(() => localHost) : localHost
     return { ...reply, body: withStoreHost([reply.body], encodeHost(ip, this.port)) ?? reply.body }

@@ -1,4 +1,5 @@
 import { BoundedMap, type Clock } from '../../platform/index.ts'
+import { grpcDialectOf } from '../../protocol/index.ts'
 import type { Call } from '../call.ts'
 import type { Clients } from '../clients/clients.ts'
 import { AddressScheme, ClientType } from '../wire/index.ts'
@@ -26,8 +27,9 @@ export class Reconnects {
     this.#clients = clients
   }
 
-  recordHeartbeat({ clientId, language }: Call, clientType: number): void {
-    if (clientType !== ClientType.PRODUCER || language !== 'PYTHON') return
+  recordHeartbeat(call: Call, clientType: number): void {
+    const { clientId } = call
+    if (clientType !== ClientType.PRODUCER || !grpcDialectOf(call).reconnectsByRoute) return
     if (this.#hasStream(clientId) || this.#aliasMs.get(clientId) !== undefined) return
     this.#aliasMs.set(clientId, Number.NEGATIVE_INFINITY)
   }

@@ -16,7 +16,18 @@ export const ClientType = {
   LITE_PUSH_CONSUMER: 5,
   LITE_SIMPLE_CONSUMER: 6
 } as const
-export const Language = { PYTHON: 6, NODE_JS: 8 } as const
+/** `UserAgent.language`, by its number. */
+export const LANGUAGE_NAMES = [
+  '',
+  'JAVA',
+  'CPP',
+  'DOTNET',
+  'GO',
+  'RUST',
+  'PYTHON',
+  'PHP',
+  'NODE_JS'
+]
 export const TransactionResolution = { COMMIT: 1, ROLLBACK: 2 } as const
 export const TransactionSource = { CLIENT: 1, SERVER_CHECK: 2 } as const
 

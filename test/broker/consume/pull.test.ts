@@ -45,7 +45,7 @@ t.test('pulls', async t => {
     const code = async (given: Parameters<TestClient['pull']>[3], topic = 'P', queueId = 0) =>
       (await client.pull(topic, queueId, 0, given)).code
     t.equal(await code({}, 'NoSuchTopic'), ResponseCode.TOPIC_NOT_EXIST)
-    t.equal(await code({}, 'P', 4), ResponseCode.SYSTEM_ERROR)
+    t.equal(await code({}, 'P', 4), ResponseCode.INVALID_PARAMETER)
     t.equal(await code({ subscription: '||' }), ResponseCode.SUBSCRIPTION_PARSE_FAILED)
     t.equal(
       await code({ subscription: 'a > 1', expressionType: 'SQL92' }),

@@ -1,54 +1,40 @@
-import { LanguageCode, OWN_LANGUAGE, RETRY_PREFIX } from '../../../protocol/index.ts'
+import { getOrInsert } from '../../../platform/index.ts'
+import {
+  abilitiesOf,
+  type ClientRisk,
+  isOwnClient,
+  RETRY_PREFIX,
+  RISKS_OF_ALL
+} from '../../../protocol/index.ts'
 import type { ClusterContext } from '../../cluster/context.ts'
 import { readsByPop } from '../../features/assignment/index.ts'
 import { isPulled } from '../../features/workers/pullers.ts'
 import { SKIPPED_BY_FILTER } from '../../features/workers/skippedOffsets.ts'
 import { type ClientInfo, type ConsumerGroup, isSameFilter } from '../../metadata/clients/index.ts'
+import type { MemberContext } from '../context.ts'
 
 /** Maximum number of clients that are named for one risk. */
 const LISTED_MAX = 5
 /** No other command shows the times to which these groups must be reset. */
 const SKIPS_LISTED_MAX = 20
 
-interface Risk {
-  /** The risk and its remedy. */
-  readonly text: string
-  affects(member: ClientInfo, group: ConsumerGroup, broker: ClusterContext): boolean
-}
+type Affects = (member: ClientInfo, group: ConsumerGroup, broker: ClusterContext) => boolean
 
-/** Losses that happen inside a client, whatever a broker responds. */
-const RISKS: readonly Risk[] = [
-  {
-    text: 'a broadcasting Go consumer keeps its offsets under its process id, and skips what is sent while it restarts. Give it a fixed name with consumer.WithInstance',
-    affects: ({ language, clientId }, { messageModel }) =>
-      language === LanguageCode.GO &&
-      messageModel === 'BROADCASTING' &&
-      /@\d+(#\d+)?$/.test(clientId)
-  },
-  {
-    text: 'a C++ consumer skips its backlog if its offset query gets no response. In C++, set CONSUME_FROM_FIRST_OFFSET. The C API and its bindings, such as Python, cannot: use a gRPC client',
-    affects: ({ language }, group) =>
-      language === LanguageCode.CPP &&
-      sharesQueues(group) &&
-      group.consumeFromWhere === 'CONSUME_FROM_LAST_OFFSET'
-  },
-  {
-    text: 'a Java POP consumer without retries drops a failed message that is four hours old. Set maxReconsumeTimes to 1 or more',
-    affects: member => member.popsWithoutRetries === true
-  },
-  {
-    text: "its subscription differs from another member's, so each skips messages of the other. Give all members the same subscriptions",
-    affects: (member, group, broker) => sharesQueues(group) && differs(member, group, broker)
-  },
-  {
-    text: 'several processes have this client id, so they share queues and locks, and multiply retries. Give each its own instanceName',
-    affects: (member, group, { consumers }) =>
-      group.messageModel === 'CLUSTERING' &&
-      // A gRPC client is registered by each proxy that it uses.
-      member.userAgent?.startsWith('ledgermq-proxy') !== true &&
-      consumers.registrationsOf(member.clientId).some(other => isOtherProcess(member, other, group))
-  }
-]
+/** Recognizes the consumers that a risk of their client affects. */
+const SIGNS: Record<NonNullable<ClientRisk['sign']>, Affects> = {
+  broadcastsUnderProcessId: ({ clientId }, { messageModel }) =>
+    messageModel === 'BROADCASTING' && /@\d+(#\d+)?$/.test(clientId),
+  startsAtEnd: (_, group) =>
+    sharesQueues(group) && group.consumeFromWhere === 'CONSUME_FROM_LAST_OFFSET',
+  popsWithoutRetries: member => member.popsWithoutRetries === true,
+  differentSubscriptions: (member, group, broker) =>
+    sharesQueues(group) && differs(member, group, broker),
+  sameClientId: (member, group, { consumers }) =>
+    group.messageModel === 'CLUSTERING' &&
+    // A gRPC client is registered by each proxy that it uses.
+    member.userAgent?.startsWith('ledgermq-proxy') !== true &&
+    consumers.registrationsOf(member.clientId).some(other => isOtherProcess(member, other, group))
+}
 
 function sharesQueues({ messageModel, consumeType }: ConsumerGroup): boolean {
   return messageModel === 'CLUSTERING' && consumeType === 'CONSUME_PASSIVELY'
@@ -62,10 +48,9 @@ function differs(member: ClientInfo, group: ConsumerGroup, broker: ClusterContex
     if ((same ?? all[0]!).versions.has(member.connection.id) || topic.startsWith(RETRY_PREFIX))
       continue
     const isLocked = (queueId: number) => isPulled(broker, { group: group.name, topic, queueId })
-    const pulls =
-      member.language === OWN_LANGUAGE
-        ? [...broker.store.queues.queueIds(topic)].some(isLocked)
-        : !readsByPop(broker, topic, group.name)
+    const pulls = isOwnClient(member)
+      ? [...broker.store.queues.queueIds(topic)].some(isLocked)
+      : !readsByPop(broker, topic, group.name)
     if (pulls) return true
   }
   return false
@@ -94,16 +79,20 @@ function listed(names: readonly string[], max = LISTED_MAX): string {
 
 /** Names the connected consumers that can lose messages, with the remedy; else null. */
 function clientsAtRisk(broker: ClusterContext): string | null {
-  const groups = broker.consumers.groups()
-  const texts = RISKS.flatMap(({ text, affects }) => {
-    const names = new Set<string>()
-    for (const group of groups)
-      for (const member of group.members.values())
-        if (affects(member, group, broker))
-          names.add(`${JSON.stringify(member.clientId)} of ${group.name}`)
-    return names.size === 0 ? [] : `${listed([...names])}: ${text}`
-  })
-  return texts.length === 0 ? null : texts.join('. ')
+  const names = new Map<ClientRisk, Set<string>>()
+  for (const group of broker.consumers.groups())
+    for (const member of group.members.values())
+      for (const risk of [...abilitiesOf(member).risks, ...RISKS_OF_ALL])
+        if (risk.sign !== undefined && SIGNS[risk.sign](member, group, broker))
+          getOrInsert(names, risk, () => new Set<string>()).add(
+            `${JSON.stringify(member.clientId)} of ${group.name}`
+          )
+  const texts = Array.from(
+    names,
+    ([{ use, loses, remedy }, each]) =>
+      `${listed([...each])}: ${use}, it loses ${loses}. Remedy: ${remedy}`
+  )
+  return texts.join('. ').replaceAll('`', '') || null
 }
 
 export const clientConditions = [
@@ -114,6 +103,14 @@ export const clientConditions = [
     says: 'Connected clients can lose messages',
     ofGroup: true,
     find: clientsAtRisk
+  },
+  {
+    code: 'LMQ4052',
+    name: 'unreadableBodies',
+    severity: 'warning',
+    says: 'Consumers were given compressed bodies that neither they nor this broker can decompress',
+    find: ({ bodies, config }: MemberContext) =>
+      bodies.summary(config.values.lossWarningHours * 3_600_000)
   },
   {
     code: 'LMQ4051',

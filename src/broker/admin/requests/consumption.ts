@@ -2,8 +2,8 @@ import {
   ConsumeStats,
   ConsumeStatsList,
   diffOf,
+  isOwnClient,
   type OffsetWrapper,
-  OWN_LANGUAGE,
   QueryConsumeTimeSpanBody,
   type QueueTimeSpan,
   type RemotingCommand,
@@ -37,7 +37,7 @@ export const consumptionAdminHandlers: Handlers<AdminContext> = {
       for (const settings of topics)
         await addTopic(stats, group, settings, settings.readQueueNums, broker, yielder)
       useAliases(stats, request, broker)
-      if (request.language !== OWN_LANGUAGE) markUnreadSegments(stats, group, broker)
+      if (!isOwnClient(request)) markUnreadSegments(stats, group, broker)
       return responseTo(request, {}, stats)
     })
   },

@@ -3,7 +3,7 @@ import type { MemoryReservation } from '../../../platform/index.ts'
 import {
   type ConsumeQueueData,
   FRAME_BYTES_MAX,
-  OWN_LANGUAGE,
+  isOwnClient,
   QueryConsumeQueueResponseBody,
   READ,
   type RemotingCommand,
@@ -90,7 +90,7 @@ export const messageAdminHandlers: Handlers<MetadataContext> = {
 /** Returns a found message. RocketMQ's tools send further requests to its store host. */
 function forTool(request: RemotingCommand, broker: MetadataContext, message: Buffer): Buffer {
   const shown = shownMessage(request, broker.store, message)
-  if (request.language === OWN_LANGUAGE || !broker.term.isActive) return shown
+  if (isOwnClient(request) || !broker.term.isActive) return shown
   return withStoreHost([shown], broker.storeHost) ?? shown
 }
 

@@ -1,4 +1,5 @@
 import {
+  isOwnClient,
   type RemotingCommand,
   RequestCode,
   type RequestOf,
@@ -16,7 +17,6 @@ import type { DeliveryContext } from '../../features/delivery/context.ts'
 import type { MessageState } from '../../features/delivery/index.ts'
 import { ABORTED, abortsOf } from '../../features/workers/abortedJobs.ts'
 import { leasedGroups } from '../../features/workers/leasedGroups.ts'
-import { isOwnClient } from '../../metadata/clients/clientInfo.ts'
 import type { ClientInfo } from '../../metadata/clients/index.ts'
 import { type Copy, CopyReader } from './copies.ts'
 import { runs, sourcesOf } from './queuedJobs.ts'

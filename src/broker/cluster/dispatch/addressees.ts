@@ -1,18 +1,18 @@
 import { BoundedMap } from '../../../platform/index.ts'
 import {
+  abilitiesOf,
   declarations,
   FORWARDED_REMARK,
   fieldText,
   isOtherGroup,
+  isOwnClient,
   keepsOrder,
-  LanguageCode,
   outdatedRoute,
   type RemotingCommand,
   RequestCode,
   topicIn
 } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
-import { isOwnClient } from '../../metadata/clients/index.ts'
 import type { ClusterContext } from '../context.ts'
 import { OUTDATED_ROUTES_MS, otherGroups, recordedGroups } from '../registration/index.ts'
 
@@ -107,7 +107,7 @@ export class Addressees {
     // Java never moves a send for which the application has selected a queue.
     if (topic !== undefined && keepsOrder(topic)) return false
     if (config.isNamedAfterHost && !identity.isAddressNew) return true
-    if (request.language !== LanguageCode.JAVA) return false
+    if (!abilitiesOf(request).resendsUnderOldName) return false
     const upMs = platform.clock.monotonicMs() - this.#startedMs
     return connection.hasNamedServer || upMs > OUTDATED_ROUTES_MS
   }

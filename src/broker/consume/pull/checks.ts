@@ -1,7 +1,6 @@
 import { BoundedMap } from '../../../platform/index.ts'
 import {
   isSystemGroup,
-  LanguageCode,
   PullSysFlag,
   RETRY_PREFIX,
   type RemotingCommand,
@@ -249,8 +248,7 @@ export class PullChecks {
 /** Returns whether a pull whose own subscription is unknown may be served without a filter. */
 function mayReadAll(pull: Pull, newest: Subscription | undefined): boolean {
   if (!isTagType(pull.expressionType)) return false
-  // RocketMQ's Java client filters the received messages by tag itself (`PullAPIWrapper`).
-  if (pull.language === LanguageCode.JAVA) return true
+  if (pull.abilities.filtersTags) return true
   return newest?.expression === '*' && newest.version >= pull.subVersion
 }
 

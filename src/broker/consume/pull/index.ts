@@ -2,6 +2,7 @@ import type { Feature } from '../../core/feature.ts'
 import type { ConsumeContext } from '../context.ts'
 import { PullPath } from './pullPath.ts'
 
+export { BodyConverter } from './bodyConverter.ts'
 export { PullHolds } from './holds.ts'
 export { PullPath }
 

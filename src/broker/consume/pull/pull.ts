@@ -1,9 +1,11 @@
 import type { MemoryReservation } from '../../../platform/index.ts'
 import {
+  type Abilities,
+  abilitiesOf,
+  isOwnClient,
   type PullHeader,
   PullSysFlag,
-  RequestCode,
-  subscriptionVersionMs
+  RequestCode
 } from '../../../protocol/index.ts'
 import type { Connection, RequestHead } from '../../../remoting/index.ts'
 import type { GroupSettings, MessageFilter } from '../../../store/index.ts'
@@ -21,12 +23,14 @@ export class Pull implements RequestHead {
   readonly serializeType: number
   readonly language: number
   readonly version: number
+  readonly abilities: Abilities
+  readonly isOwn: boolean
   readonly group: string
   readonly topic: string
   readonly queueId: number
   /** The offset in the store: see `PullOffsets`. */
   offset: number
-  readonly maxMessages: number
+  maxMessages: number
   readonly sysFlag: number
   commitOffset: number
   readonly suspendMs: number
@@ -81,6 +85,8 @@ export class Pull implements RequestHead {
     this.serializeType = header.serializeType
     this.language = header.language
     this.version = header.version
+    this.abilities = abilitiesOf(header)
+    this.isOwn = isOwnClient(header)
     this.group = header.consumerGroup
     this.topic = header.topic
     this.queueId = header.queueId
@@ -91,7 +97,7 @@ export class Pull implements RequestHead {
     this.commitOffset = header.commitOffset
     this.suspendMs = header.suspendTimeoutMillis
     this.subscription = header.subscription
-    this.subVersion = subscriptionVersionMs(header.subVersion, header.language)
+    this.subVersion = Math.floor(header.subVersion / this.abilities.subVersionsPerMs)
     this.expressionType = header.expressionType
     this.isLite =
       this.code === RequestCode.LITE_PULL_MESSAGE || (this.sysFlag & PullSysFlag.litePull) !== 0

@@ -1,21 +1,25 @@
 import { type MemoryReservation, reasonOf } from '../../../platform/index.ts'
 import {
   COPYING_GROUP,
+  Codec,
   CommandFlag,
   DLQ_PREFIX,
   type Frame,
   GATEWAY_GROUP,
+  hasZstd,
+  lackedCodecs,
+  loadZstd,
   MEMBER_LAGS,
   OWN_LANGUAGE,
   OWN_VERSION,
   PULL_RESPONSE_HEAD_BYTES_MAX,
   PullHeader,
+  type PullResponse,
   PullResponseWriter,
   PullSysFlag,
   pullHeaderFromCommand,
   type RemotingCommand,
   ResponseCode,
-  requestName,
   response,
   SignedValues,
   scanPullHeader,
@@ -27,13 +31,14 @@ import { unavailable } from '../../core/admission.ts'
 import type { QueuePart, ReadQueue } from '../../core/consumeHooks.ts'
 import type { Handle, Handlers } from '../../core/handler.ts'
 import { flowOf, quotaResponse } from '../../core/metering.ts'
-import { differingSubscribers, isCommitOfMember } from '../../metadata/clients/index.ts'
+import { differingSubscribers } from '../../metadata/clients/index.ts'
 import { hasForked, PullOffsets } from '../../metadata/offsets/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { PullChecks } from './checks.ts'
 import { MemberLag } from './lag.ts'
 import { Pull } from './pull.ts'
 import { pullCode } from './pullCode.ts'
+import { commitFromPull } from './pullCommit.ts'
 import { reservationFor } from './pullMemory.ts'
 import { QueriedSubscriptions } from './queriedSubscriptions.ts'
 import { BACKLOG_BUDGET_MS, PullScheduler, TAIL_BUDGET_MS } from './scheduler.ts'
@@ -52,6 +57,7 @@ type Needs = Pick<
   | 'offsets'
   | 'resets'
   | 'holds'
+  | 'bodies'
   | 'consumeHooks'
   | 'stats'
   | 'gate'
@@ -72,19 +78,6 @@ const UNREAD_BYTES_MAX = 8_388_608
 const TAIL_MESSAGES_MAX = 32
 /** Time after which a pull without memory returns to its client, which times out at 10 s, ms. */
 const MEMORY_WAIT_MS = 5_000
-
-/** Reused for each response. */
-interface HeadFields {
-  opaque: number
-  serializeType: number
-  code: number
-  remark: string | null
-  suggestWhichBrokerId: number
-  nextBeginOffset: number
-  minOffset: number
-  maxOffset: number
-  offsetDelta: number | null
-}
 
 const tooManyHeld = response(
   ResponseCode.SYSTEM_BUSY,
@@ -107,7 +100,8 @@ export class PullPath {
   readonly #header = new PullHeader()
   readonly #signed = new SignedValues()
   readonly #writer = new PullResponseWriter({ version: OWN_VERSION, language: OWN_LANGUAGE })
-  readonly #head: HeadFields = {
+  /** Reused for each response. */
+  readonly #head: PullResponse = {
     opaque: 0,
     serializeType: 0,
     code: 0,
@@ -253,7 +247,7 @@ export class PullPath {
     // Offsets beyond the end are those of another queue. Committing them would skip the backlog.
     const mayCommit = !isOrdinary || Math.max(pull.offset, pull.commitOffset) <= pull.queueEnd
     if (first && mayCommit && !pull.wasSlowed && usage?.mayOverdraw('command', 0) !== false)
-      this.#commit(pull)
+      commitFromPull(pull, this.#broker)
     if ((!isOrdinary && this.#redirectAfterFork(pull)) || pull.connection.closed) return
     if (this.#redirectIfUnread(pull)) return
     if (usage !== null && !pull.wasSlowed && usage.readWaitMs(flowOf(pull)) > 0) {
@@ -312,10 +306,38 @@ export class PullPath {
   }
 
   #onRead(pull: Pull, result: PullResult, memory: MemoryReservation, first: boolean): void {
+    const lacked = pull.isOwn ? 0 : lackedCodecs(result.chunks, pull.abilities.codecs)
     if (result.status === PullStatus.NO_MEMORY) void this.#awaitMemory(pull, memory, first)
+    else if (lacked !== 0) this.#convert(pull, result, memory, lacked, first)
     else {
       pull.connection.releaseWhenWritten(memory)
       this.#finish(pull, result, first)
+    }
+  }
+
+  /** Responds with decompressed bodies, or reads again as many messages as it can convert. */
+  #convert(
+    pull: Pull,
+    read: PullResult,
+    memory: MemoryReservation,
+    lacked: number,
+    first: boolean
+  ) {
+    const { bodies, store } = this.#broker
+    const canConvert = (lacked & Codec.zstd) === 0 || hasZstd()
+    const messages = canConvert ? bodies.forPull(read.chunks, pull, memory) : []
+    const body = messages.length === read.messageCount ? Buffer.concat(messages) : null
+    store.reader.release(read.chunks)
+    if (body !== null) {
+      pull.connection.releaseWhenWritten(memory)
+      this.#finish(pull, { ...read, chunks: [body], bytes: body.length }, first)
+    } else if (canConvert && messages.length === 0) void this.#awaitMemory(pull, memory, first)
+    else {
+      memory.release()
+      // Only a read can tell the next offset: a light queue's messages carry those of another one.
+      if (canConvert) pull.maxMessages = messages.length
+      pull.wasSlowed = true
+      void (canConvert ? Promise.resolve() : loadZstd()).then(() => this.#submit(pull, first))
     }
   }
 
@@ -384,7 +406,7 @@ export class PullPath {
     const { stats, platform, store } = this.#broker
     let translated = hasForked(store) ? this.#offsets.toClient(pull, this.#head, result) : null
     // Our client finds brokers by their name, and compares offset ids.
-    if (result !== null && result.bytes > 0 && pull.language !== OWN_LANGUAGE)
+    if (result !== null && result.bytes > 0 && !pull.isOwn)
       translated = this.servingHost.rewrite(translated ? [translated] : result.chunks) ?? translated
     if (stats.latencies !== null) {
       const tookMs = platform.clock.monotonicMs() - pull.arrivedMs
@@ -413,27 +435,6 @@ export class PullPath {
     // A lite pull must be deferred to keep its seek. Other clients get RocketMQ's code.
     const code = pull.isLite ? ResponseCode.SERVICE_NOT_AVAILABLE : ResponseCode.SYSTEM_ERROR
     pull.connection.respond(pull, response(code, `store getMessage failed, try again: ${reason}`))
-  }
-
-  /**
-   * Commits the offset that is piggybacked on the pull, once per pull. A follower leaves that to
-   * UPDATE_CONSUMER_OFFSET (15).
-   */
-  #commit(pull: Pull): void {
-    if ((pull.sysFlag & PullSysFlag.commitOffset) === 0 || pull.commitOffset < 0) return
-    const { offsets, consumers, audit } = this.#broker
-    const { account, group, topic, queueId, commitOffset } = pull
-    const hasMoved = offsets.commitFromPull(group, topic, queueId, commitOffset)
-    if (!hasMoved || account === '') return
-    const caller = { connection: pull.connection, forwarded: false }
-    if (isCommitOfMember(consumers.find(group), topic, account, caller)) return
-    audit.record({
-      account,
-      address: pull.connection.remoteAddress,
-      action: requestName(pull.code),
-      resource: `Topic:${topic} Group:${group}`,
-      details: `queueId=${queueId} commitOffset=${commitOffset}`
-    })
   }
 
   #finish(pull: Pull, result: PullResult, first: boolean): void {

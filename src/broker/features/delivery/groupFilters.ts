@@ -1,5 +1,5 @@
 import { getOrInsert, KeyedMutex } from '../../../platform/index.ts'
-import { OWN_LANGUAGE } from '../../../protocol/index.ts'
+import { isOwnClient } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
 import { jsonValues, QuotaUsage, ValueMap } from '../../../store/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
@@ -148,7 +148,7 @@ export class GroupFilters {
     const endMs = Math.max(pop.arrivedMs, pop.deadlineMs) + busyMs + RECONNECT_MS
     member.untilMs = Math.max(member.untilMs, endMs)
     member.isShared =
-      pop.language !== OWN_LANGUAGE && pop.pollMs > 0 && !this.#isRegistered(readers, connection)
+      !isOwnClient(pop) && pop.pollMs > 0 && !this.#isRegistered(readers, connection)
     return { filter: member.filter, group: readers }
   }
 

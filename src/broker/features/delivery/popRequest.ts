@@ -1,6 +1,8 @@
 import { crc32 } from 'node:zlib'
 import type { Platform } from '../../../platform/index.ts'
 import {
+  type Abilities,
+  abilitiesOf,
   BULK_POP_MESSAGES_MAX,
   fieldText,
   popRetryTopics,
@@ -28,6 +30,8 @@ export class PopRequest implements RequestHead {
   readonly flag: number
   readonly serializeType: number
   readonly language: number
+  readonly version: number
+  readonly abilities: Abilities
   readonly isForwarded: boolean
   readonly group: string
   readonly topic: string
@@ -107,6 +111,8 @@ export class PopRequest implements RequestHead {
     this.flag = request.flag
     this.serializeType = request.serializeType
     this.language = request.language
+    this.version = request.version
+    this.abilities = abilitiesOf(request)
     this.isForwarded = caller.forwarded
     this.group = header.consumerGroup
     this.topic = header.topic

@@ -1,6 +1,6 @@
 import { reasonOf } from '../../../platform/index.ts'
 import {
-  LanguageCode,
+  isOwnClient,
   type RemotingCommand,
   RequestCode,
   type RequestOf,
@@ -217,8 +217,10 @@ export class PopService implements Feature<DeliveryContext> {
       if (pop.order && leasedGroups.has(store.tables, pop.topic, pop.group))
         await leasedGroups.end(term, store.tables, pop.topic, pop.group)
       const result = await mode.take(pop, topic)
-      if (pop.language === LanguageCode.JAVA && result?.body)
-        result.body = await this.#retryLimits.cap(pop, result.body)
+      if (!result?.body || isOwnClient(pop)) return result
+      const readable = await this.#broker.bodies.forPop(result.body, pop, pop.memory)
+      const { runsPoppedOverLimit } = pop.abilities
+      result.body = runsPoppedOverLimit ? readable : await this.#retryLimits.cap(pop, readable)
       return result
     } finally {
       this.#running.remove(pop.group)

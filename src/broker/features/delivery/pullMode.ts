@@ -1,5 +1,6 @@
 import {
-  LanguageCode,
+  abilitiesOf,
+  isOwnClient,
   type RemotingCommand,
   RequestCode,
   ResetOffsetBody,
@@ -12,7 +13,6 @@ import {
   versionName
 } from '../../../protocol/index.ts'
 import type { Yielder } from '../../core/largeResponses.ts'
-import { isOwnClient } from '../../metadata/clients/clientInfo.ts'
 import type { ClientInfo } from '../../metadata/clients/index.ts'
 import { readsByPop } from '../assignment/index.ts'
 import type { ReportService } from '../workers/index.ts'
@@ -91,7 +91,7 @@ export class PullMode extends QueueProgress {
     // A disconnected consumer may return with its old offset.
     if (members.length === 0) return !reset.toolSetsOffsets
     // After PULL_OFFSET_MOVED, C++ keeps its fetched messages and commits their offsets.
-    const hasCpp = members.some(({ language }) => language === LanguageCode.CPP)
+    const hasCpp = members.some(member => abilitiesOf(member).resetsLikeC)
     return !hasCpp && !members.every(isOwnClient)
   }
 
@@ -158,7 +158,7 @@ export function notifyMembers(
       requestOf(
         RequestCode.RESET_CONSUMER_CLIENT_OFFSET,
         fields,
-        member.language === LanguageCode.CPP ? bodyForC : body
+        abilitiesOf(member).resetsLikeC ? bodyForC : body
       )
     )
 }

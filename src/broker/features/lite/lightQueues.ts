@@ -3,6 +3,7 @@ import {
   isGroupTopic,
   isLightQueue,
   isLiteTopicNameAt,
+  isOwnClient,
   lightQueueOf,
   liteTopicOf,
   MessageProperty,
@@ -11,7 +12,6 @@ import {
 import { LIGHT_BYTES, type Store, type TopicSettings } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
 import type { FairLimit, FairLimits } from '../../core/limits/index.ts'
-import { isOwnClient } from '../../metadata/clients/clientInfo.ts'
 import { isLiteParent } from '../../metadata/topics/index.ts'
 import type { SendStage } from '../../produce/stages.ts'
 import {

@@ -1,5 +1,4 @@
-import { hasPriorities, queueOfPriority } from '../../../protocol/index.ts'
-import { isOwnClient } from '../../metadata/clients/clientInfo.ts'
+import { hasPriorities, isOwnClient, queueOfPriority } from '../../../protocol/index.ts'
 import type { SendStage } from '../../produce/stages.ts'
 import { Selector } from '../../produce/validation/index.ts'
 import { typeOf } from '../../produce/validation/messageType.ts'

@@ -2,12 +2,13 @@
  * Finds the message that a send-back means. Its position may be one of RocketMQ's log before a
  * cutover, or of a tail that a fork has lost (R-F3), where this log has any other message.
  */
+
 import type { MemoryReservation } from '../../../platform/index.ts'
 import {
   decodeStoredMessage,
   isGroupTopic,
+  isOwnClient,
   MessageProperty,
-  OWN_LANGUAGE,
   parseOffsetMessageId,
   type RequestOf,
   retryTopic,
@@ -54,12 +55,12 @@ function hasForeignPositions({ store }: Needs): boolean {
   return hasForked(store) || MigrationValue.ADDRESSES.has(store.tables, MigrationValue.TAKEN)
 }
 
-function isMeant({ header, language }: Request, found: StoredMessage, broker: Needs): boolean {
-  const { originMsgId: id, originTopic, group } = header
+function isMeant(request: Request, found: StoredMessage, broker: Needs): boolean {
+  const { originMsgId: id, originTopic, group } = request.header
   const { topic, queueId, properties } = found
   if (id && id === properties.get(MessageProperty.UNIQ_KEY)) return true
   if (id && parseOffsetMessageId(id)?.physicalOffset !== found.physicalOffset) return false
-  if (language === OWN_LANGUAGE || !hasForeignPositions(broker)) return true
+  if (isOwnClient(request) || !hasForeignPositions(broker)) return true
   // The C++ client sends no id, and an offset id only repeats the position. The topic remains.
   if (properties.has(MessageProperty.INNER_MULTI_DISPATCH)) return true
   if (originTopic && !isGroupTopic(topic)) return topic === originTopic

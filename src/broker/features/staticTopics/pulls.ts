@@ -1,5 +1,6 @@
 import { reasonOf } from '../../../platform/index.ts'
 import {
+  abilitiesOf,
   hasLogicalOffset,
   logicalOffset,
   ON_BEHALF_OF,
@@ -14,7 +15,6 @@ import {
   type Segment,
   segmentAt,
   segmentOffset,
-  subscriptionVersionMs,
   textsOf,
   topicIn
 } from '../../../protocol/index.ts'
@@ -107,27 +107,20 @@ export class StaticPulls {
 
   async #readRemote(
     request: RemotingCommand,
-    {
-      sysFlag,
-      suspendTimeoutMillis,
-      consumerGroup,
-      topic,
-      subscription,
-      subVersion,
-      language
-    }: PullHeader,
+    header: PullHeader,
     { account, connection }: Caller,
     part: SegmentPart,
     offset: number
   ): Promise<RemotingCommand | null> {
+    const { sysFlag, suspendTimeoutMillis, consumerGroup, topic, subscription } = header
+    const subVersion = Math.floor(header.subVersion / abilitiesOf(header).subVersionsPerMs)
     const holds = part.nextOffset === null && (sysFlag & PullSysFlag.suspend) !== 0
     const holdMs = holds ? Math.min(suspendTimeoutMillis, HOLD_MS_MAX) : 0
     const kept = sysFlag & ~(PullSysFlag.commitOffset | (holds ? 0 : PullSysFlag.suspend))
     // The other group cannot tell which member pulls.
     const own = this.#broker.consumers.subscribersOf(consumerGroup, topic, connection)
     const version = own?.versions.get(connection.id) ?? -1
-    const addsFilter =
-      subscription === null && version >= subscriptionVersionMs(subVersion, language)
+    const addsFilter = subscription === null && version >= subVersion
     const fields = {
       ...(addsFilter && own ? { subscription: own.subscription.expression } : {}),
       queueOffset: offset,

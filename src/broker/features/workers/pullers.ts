@@ -1,7 +1,6 @@
 /** The members of a group that prefetch messages. The log does not know what they do with them. */
-import { handoverName, RequestCode, requestOf } from '../../../protocol/index.ts'
+import { handoverName, isOwnClient, RequestCode, requestOf } from '../../../protocol/index.ts'
 import type { PopQueueRef } from '../../../store/index.ts'
-import { isOwnClient } from '../../metadata/clients/clientInfo.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
 
 /** Returns whether a connected member has locked a queue, as our client does before it pulls. */

@@ -1,5 +1,4 @@
 import { type Clock, extended } from '../../../platform/index.ts'
-import { OWN_LANGUAGE, OWN_VERSION } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
 import { QuotaUsage } from '../../../store/index.ts'
 import { type FairLimit, type FairLimits, hostOf, STATE_FULL } from '../../core/limits/index.ts'
@@ -32,11 +31,6 @@ export interface ClientInfo {
   rebalancedMs?: number
   /** Whether it pops, and has reported a `maxReconsumeTimes` of 0. */
   popsWithoutRetries?: boolean
-}
-
-/** Returns whether a member, or the sender of a request, is LedgerMQ's client. */
-export function isOwnClient(sender: Pick<ClientInfo, 'language' | 'version'>): boolean {
-  return sender.language === OWN_LANGUAGE && sender.version === OWN_VERSION
 }
 
 /** Registrations of a connection, so that closing it only has to visit these. */

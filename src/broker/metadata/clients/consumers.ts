@@ -1,5 +1,5 @@
 import { type Clock, pushTo } from '../../../platform/index.ts'
-import { DLQ_PREFIX } from '../../../protocol/index.ts'
+import { DLQ_PREFIX, isOwnClient } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
 import { QuotaUsage } from '../../../store/index.ts'
 import type { Caller } from '../../core/caller.ts'
@@ -10,7 +10,6 @@ import {
   type ClientInfo,
   checkCapacity,
   clientsOf,
-  isOwnClient,
   ownerOf,
   type Registrant
 } from './clientInfo.ts'

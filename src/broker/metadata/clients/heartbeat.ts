@@ -1,11 +1,11 @@
 import { reasonOf, settlesWithin } from '../../../platform/index.ts'
 import {
+  abilitiesOf,
   type ConsumerData,
-  hasShortTimeouts,
+  isOwnClient,
   ResponseCode,
   response,
-  type SubscriptionData,
-  subscriptionVersionMs
+  type SubscriptionData
 } from '../../../protocol/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { ExpressionType } from '../../core/consumeHooks.ts'
@@ -14,7 +14,7 @@ import type { MetadataContext } from '../context.ts'
 import { inFlightOf } from '../offsets/inFlight.ts'
 import { LimitReachedError } from '../topics/index.ts'
 import { idRejection, ownerElsewhere } from './clientIds.ts'
-import { isOwnClient, nameCharactersMax, type Registrant } from './clientInfo.ts'
+import { nameCharactersMax, type Registrant } from './clientInfo.ts'
 import {
   isTagType,
   type Subscription,
@@ -99,8 +99,8 @@ export const heartbeat: Handlers<MetadataContext> = {
       )
         accepted.push(consumer)
     const created = Promise.all(accepted.map(consumer => createGroup(consumer, broker)))
-    if (hasShortTimeouts(language))
-      await settlesWithin(broker.platform.clock, CREATION_WAIT_MS, created)
+    // The timeouts of RocketMQ's clients assume that a heartbeat waits for no disk.
+    if (!isOwnClient(request)) await settlesWithin(broker.platform.clock, CREATION_WAIT_MS, created)
     else await created
     if (request.header.queuesChanged === true)
       for (const { groupName } of accepted) broker.consumers.notify(groupName)
@@ -152,14 +152,14 @@ function registerConsumer(
  */
 function subscriptionOf(
   data: SubscriptionData,
-  { language }: Registrant,
+  client: Registrant,
   type: ExpressionType | undefined
 ): Subscription {
   const kept = {
     topic: data.topic,
     expression: data.subString,
     expressionType: data.expressionType,
-    version: subscriptionVersionMs(data.subVersion, language),
+    version: Math.floor(data.subVersion / abilitiesOf(client).subVersionsPerMs),
     classFilterMode: data.classFilterMode
   }
   if (data.classFilterMode) return { ...kept, tags: data.tagsSet, codes: null, filter: null }

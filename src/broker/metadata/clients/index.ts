@@ -21,6 +21,5 @@ export const clientHandlers: Handlers<MetadataContext> = {
   ...checkClientConfig,
   ...clientOwner
 }
-export { isOwnClient } from './clientInfo.ts'
 export { charactersOf, differingSubscribers, isCommitOfMember } from './consumers.ts'
 export { queryRunningInfo } from './runningInfo.ts'

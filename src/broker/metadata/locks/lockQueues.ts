@@ -1,8 +1,8 @@
 import { settlesWithin } from '../../../platform/index.ts'
 import {
   groupOfLock,
-  hasShortTimeouts,
   isOtherGroup,
+  isOwnClient,
   type LockBatchRequestBody,
   type LockBatchResponseBody,
   type MessageQueue,
@@ -84,7 +84,8 @@ export const lockQueues: Handlers<MetadataContext> = {
     const rejection = idRejection(body.clientId, clientOf(request, caller), broker)
     if (rejection !== null) return rejection
     const committed = commitLocks(term, body, broker)
-    const mayWait = !hasShortTimeouts(request.language)
+    // The timeouts of RocketMQ's clients assume that a lock waits for no disk.
+    const mayWait = isOwnClient(request)
     if (mayWait || (await settlesWithin(broker.platform.clock, COMMIT_WAIT_MS, committed)))
       return await committed
     const held = heldQueues(term, body, broker)

@@ -3,13 +3,14 @@
  * reports, so they get the messages before a gap under offsets that end where the gap ends.
  */
 import {
+  type ClientVersion,
   type Gap,
   getQueueOffset,
   getTotalSize,
   isCompacted,
   isLightQueue,
+  isOwnClient,
   NO_GAPS,
-  OWN_LANGUAGE,
   putQueueOffset,
   QueueGaps,
   type TopicOffset
@@ -44,17 +45,17 @@ export function aliasGaps({ tables, queues }: Store, topic: string, queueId: num
  * about gaps and get none.
  */
 function hiddenGaps(
-  { language }: { readonly language: number },
+  request: ClientVersion,
   store: Store,
   topic: string,
   queueId: number
 ): QueueGaps {
-  return language === OWN_LANGUAGE ? NO_GAPS : aliasGaps(store, topic, queueId)
+  return isOwnClient(request) ? NO_GAPS : aliasGaps(store, topic, queueId)
 }
 
 /** Returns an offset of the store as the sender of a request numbers it. */
 export function shownOffset(
-  request: { readonly language: number },
+  request: ClientVersion,
   store: Store,
   { topic, queueId }: QueueRef,
   offset: number
@@ -71,7 +72,7 @@ export function storedOffset(store: Store, { topic, queueId }: QueueRef, offset:
 
 /** Returns a queue's range as the sender of a request numbers it, with the gaps that it sees. */
 export function shownRange(
-  request: { readonly language: number },
+  request: ClientVersion,
   store: Store,
   { topic, queueId }: QueueRef
 ): Pick<TopicOffset, 'minOffset' | 'maxOffset' | 'gaps'> {
@@ -93,11 +94,7 @@ export function renumbered(chunks: readonly Buffer[], shown: (offset: number) =>
 }
 
 /** Returns a message that a tool has looked up. Tools compare its offset with consume stats. */
-export function shownMessage(
-  request: { readonly language: number },
-  store: Store,
-  message: Buffer
-): Buffer {
+export function shownMessage(request: ClientVersion, store: Store, message: Buffer): Buffer {
   if (store.tables.epochs.current === null) return message
   const view = new StoredMessageView()
   view.read(message, 0, message.length)

@@ -1,8 +1,9 @@
 /** How pulls pass the gaps in a queue's offsets (R-F7, R-F8). */
 import {
+  type ClientVersion,
   COPYING_GROUP,
   GATEWAY_GROUP,
-  OWN_LANGUAGE,
+  isOwnClient,
   PullSysFlag,
   TOOLS_GROUP
 } from '../../../protocol/index.ts'
@@ -22,9 +23,8 @@ export interface PullNumbering {
 }
 
 /** The part of a pull that decides how its offsets are translated. */
-export interface QueuePull {
+export interface QueuePull extends ClientVersion {
   readonly connection: Connection
-  readonly language: number
   readonly sysFlag: number
   readonly isLite: boolean
   readonly group: string
@@ -86,8 +86,9 @@ export function isToolGroup(group: string): boolean {
 }
 
 /** Returns whether the response skips gaps, for a reader that compares its offsets with the end. */
-function spansGaps({ group, part, numbering, language, sysFlag }: QueuePull): boolean {
-  const isOwnScan = language === OWN_LANGUAGE && (sysFlag & PullSysFlag.suspend) === 0
+function spansGaps(pull: QueuePull): boolean {
+  const { group, part, numbering, sysFlag } = pull
+  const isOwnScan = isOwnClient(pull) && (sysFlag & PullSysFlag.suspend) === 0
   return part !== null || ((isToolGroup(group) || isOwnScan) && !numbering.isAliased)
 }
 
@@ -101,7 +102,7 @@ export function spansGapsUntil(pull: QueuePull): number | undefined {
  * The others continue at `nextBeginOffset`, and push consumers would pause after a rejection.
  */
 export function countsOffsets(pull: QueuePull, consumers: ConsumerTable): boolean {
-  if (spansGaps(pull) || pull.isLite || pull.language === OWN_LANGUAGE) return false
+  if (spansGaps(pull) || pull.isLite || isOwnClient(pull)) return false
   if ((pull.sysFlag & PullSysFlag.suspend) === 0) return true
   if ((pull.sysFlag & PullSysFlag.subscription) === 0) return false
   return consumers.find(pull.group)?.consumeType !== 'CONSUME_PASSIVELY'

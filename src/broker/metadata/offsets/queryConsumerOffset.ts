@@ -1,8 +1,8 @@
 import { reasonOf } from '../../../platform/index.ts'
 import {
+  abilitiesOf,
   fieldText,
   isCompacted,
-  LanguageCode,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
@@ -94,16 +94,15 @@ export const queryConsumerOffset: Handlers<MetadataContext> = {
 }
 
 /**
- * Returns this member's offset in response to the C++ client's query, or null for other requests.
- * That client takes even a timeout for "no offset" (`RemoteBrokerOffsetStore`), and skips its
- * backlog. An outdated offset only repeats messages.
+ * Returns this member's offset to a client that may take even a timeout for "no offset", and skip
+ * its backlog; null for other requests. An outdated offset only repeats messages.
  */
 export function offsetWithoutLeader(
   request: RemotingCommand,
   broker: Pick<MetadataContext, 'store' | 'consumeHooks'>
 ): RemotingCommand | null {
   const code = RequestCode.QUERY_CONSUMER_OFFSET
-  if (request.code !== code || request.language !== LanguageCode.CPP) return null
+  if (request.code !== code || abilitiesOf(request).repeatsOffsetQuery) return null
   const group = fieldText(request, 'consumerGroup') ?? ''
   const topic = fieldText(request, 'topic') ?? ''
   const queueId = Number(fieldText(request, 'queueId'))

@@ -1,4 +1,4 @@
-import { LanguageCode, responseTo } from '../../../protocol/index.ts'
+import { abilitiesOf, responseTo } from '../../../protocol/index.ts'
 import { CLUSTER, EPOCH_OFFSET_MAX, type Store } from '../../../store/index.ts'
 import type { Handlers } from '../../core/handler.ts'
 import type { MetadataContext } from '../context.ts'
@@ -47,7 +47,7 @@ export const getMinOffset: Handlers<MetadataContext> = {
     const { queues } = store
     const first = (): number =>
       shownOffset(request, store, request.header, queues.minOffset(topic, queueId))
-    if (request.language !== LanguageCode.JAVA || !isSeekable(store, topic))
+    if (!abilitiesOf(request).seeks || !isSeekable(store, topic))
       return responseTo(request, { offset: first() })
     const min = queues.lowestSeek(topic, queueId)
     offsets.seekers.beginSeek(caller.connection, { topic, queueId })

@@ -1,7 +1,12 @@
-import { type FieldTexts, isOneway, ResponseCode, response } from '../../../protocol/index.ts'
+import {
+  type FieldTexts,
+  isOneway,
+  isOwnClient,
+  ResponseCode,
+  response
+} from '../../../protocol/index.ts'
 import type { Handlers } from '../../core/handler.ts'
 import { STATE_FULL } from '../../core/limits/index.ts'
-import { isOwnClient } from '../clients/clientInfo.ts'
 import type { MetadataContext } from '../context.ts'
 import { queueCount } from '../topics/index.ts'
 import { aliasGaps } from './aliases.ts'

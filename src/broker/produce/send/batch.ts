@@ -155,7 +155,7 @@ function readBatch(
     if (
       !properties.scan(body, reader.propertiesStart, length, true) ||
       !properties.append(added) ||
-      !validator.translate(header.language)
+      !validator.translate(header)
     )
       return illegal(
         `message ${messages.length + 1} of the batch has properties longer than ${PROPERTIES_BYTES_MAX} bytes`

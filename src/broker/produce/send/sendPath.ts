@@ -186,7 +186,7 @@ export class SendPath implements BatchSender {
     const { propertiesSource: source, propertiesAt: at, propertiesBytes: bytes } = header
     const deletes = body.length === 0 && isCompacted(topic.attributes)
     if (!validator.scan(source, at, bytes, body.length, deletes)) return this.responses.illegal()
-    if (!validator.translate(header.language)) return this.responses.illegal()
+    if (!validator.translate(header)) return this.responses.illegal()
     if (header.predecessorDelta !== 0 && !this.ids.hasPredecessor(header))
       return this.responses.outOfSequence()
     const rules = target.atOnce ? AT_ONCE : SENT

@@ -1,12 +1,12 @@
 import type { Clock } from '../../../platform/index.ts'
 import {
+  abilitiesOf,
   ByteRange,
+  type ClientVersion,
   DEDUPLICATION_KEY,
   FIRST_POSITION,
   findProperty,
-  hasTtlInSeconds,
   MessageProperty,
-  ONS_DELIVERY_TIME,
   PROPERTIES_BYTES_MAX,
   RETRY_PREFIX,
   SENT_BY,
@@ -40,7 +40,8 @@ const SENT_FOR_NAME = Buffer.from(SENT_FOR)
 const RETRY_TOPIC_NAME = Buffer.from(MessageProperty.RETRY_TOPIC)
 const TTL_NAME = Buffer.from(MessageProperty.TTL)
 const REQUESTER_NAME = Buffer.from(MessageProperty.REPLY_TO_CLIENT)
-const ONS_TIME_NAME = Buffer.from(ONS_DELIVERY_TIME)
+/** Property in which Alibaba's clients send a delivery time, ms since 1970. */
+const ONS_TIME_NAME = Buffer.from('__STARTDELIVERTIME')
 const TIMER_NAMES = [
   MessageProperty.TIMER_DELAY_SEC,
   MessageProperty.TIMER_DELAY_MS,
@@ -151,7 +152,7 @@ export class PropertyScan {
   /** Whether a pair may be SENT_BY or SENT_FOR. */
   #mayNameSender: boolean = false
   #hasTtl: boolean = false
-  /** Value of ONS_DELIVERY_TIME; empty if absent. */
+  /** Value of `ONS_TIME_NAME`; empty if absent. */
   #onsTime = ''
   readonly #range = new ByteRange()
 
@@ -209,17 +210,17 @@ export class PropertyScan {
   }
 
   /**
-   * Translates the scanned properties from the dialect of a client with this language. Returns
-   * false if they become too long.
+   * Translates the scanned properties from the dialect of their sender. Returns false if they
+   * become too long.
    */
-  translate(language: number, clock: Pick<Clock, 'wallMs'>): boolean {
+  translate(sender: ClientVersion, clock: Pick<Clock, 'wallMs'>): boolean {
     // A message that is sent on still has the time that it has waited for.
     const hasOnsTime = this.#onsTime !== '' && Number(this.#onsTime) > clock.wallMs()
     if (hasOnsTime && !this.isTimer && this.delayLevel === 0) {
       this.timers = new Map([[MessageProperty.TIMER_DELIVER_MS, this.#onsTime]])
       this.#select()
     }
-    if (!this.#hasTtl || !hasTtlInSeconds(language)) return true
+    if (!this.#hasTtl || !abilitiesOf(sender).hasTtlInSeconds) return true
     if (!this.#find(REQUESTER_NAME) || !this.#find(TTL_NAME)) return true
     const { start, end } = this.#range
     const seconds = parseLevel(this.bytes, start, end)

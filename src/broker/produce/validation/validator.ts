@@ -1,5 +1,6 @@
 import type { Sender, SendHeader } from '../../../protocol/index.ts'
 import {
+  type ClientVersion,
   isForbiddenForSending,
   isGroupTopic,
   isLightQueue,
@@ -196,8 +197,8 @@ export class SendValidator {
   }
 
   /** Translates the scanned message from its dialect. Returns false if it gets too long. */
-  translate(language: number): boolean {
-    return this.properties.translate(language, this.#broker.store.storeClock)
+  translate(sender: ClientVersion): boolean {
+    return this.properties.translate(sender, this.#broker.store.storeClock)
   }
 
   /** Returns the properties that all messages of a batch share; null if they are too long. */

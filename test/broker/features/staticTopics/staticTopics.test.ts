@@ -89,6 +89,11 @@ function newClient(t: Test, broker: Broker): TestClient {
 const bodiesOf = ({ body }: RemotingCommand): string[] =>
   body === null ? [] : decodeStoredMessages(body).map(message => message.body.toString())
 
+/** Returns a Java 4.9 client, which reads physical queues. */
+function oldClient(t: Test, address: string): TestClient {
+  return Object.assign(new TestClient(t, address), { language: LanguageCode.JAVA })
+}
+
 t.test('queues move to a new group while both groups change their leaders', thorough(), async t => {
   const { a, b } = await twoGroups(t, 3)
   t.testdir()
@@ -298,7 +303,7 @@ t.test(
     t.testdir()
     await mqadmin(t, a, 'updateStaticTopic -b a -t Old -qn 2')
     await mqadmin(t, a, 'remappingStaticTopic -b a,b -t Old')
-    const client = new TestClient(t, a.leader().address)
+    const client = oldClient(t, a.leader().address)
     const [moved] = Object.entries(a.leader().topics.find('Old')!.mapping!.queues)
       .filter(([, segments]) => segments.at(-1)!.bname === 'b')
       .map(([id]) => Number(id))
@@ -404,7 +409,7 @@ t.test('a late message is stored once although its leader dies before it notes t
   t.equal(owner.store.queues.maxOffset('Once', 0), 1)
 
   // An application may send what it has received once more, with all its properties.
-  const received = new TestClient(t, owner.address)
+  const received = oldClient(t, owner.address)
   const [stored] = await received.read('Once', 0)
   const props = Object.fromEntries(stored!.properties)
   t.ok(props[FORWARDED_FROM])
@@ -530,6 +535,6 @@ t.test('sends for a queue that has moved resume when its group is started', asyn
   restore()
   const started = await (await startCluster(t, 1, ofB)).settled()
   await eventually(async () => (await client.send('Moved', 'after')).code === ResponseCode.SUCCESS)
-  const pulled = await new TestClient(t, started.address).pull('Moved', 0, 0)
+  const pulled = await oldClient(t, started.address).pull('Moved', 0, 0)
   t.strictSame([...new Set(bodiesOf(pulled))], ['before', 'after'])
 })

@@ -1,6 +1,6 @@
 /**
- * LZ4 frames as RocketMQ's clients from 5.0 on may send them (`lz4_Frame_format.md`): magic,
- * descriptor, blocks, end mark.
+ * LZ4 as Java's client sends it, in a frame (`lz4_Frame_format.md`): magic, descriptor, blocks, end
+ * mark. `rocketmq-client-rust` 1.0.0 sends one block, after its plain size as a little-endian u32.
  */
 const FRAME_MAGIC = 0x184d2204
 const FLAG_BLOCK_CHECKSUM = 0x10
@@ -10,17 +10,27 @@ const BLOCK_STORED = 0x80000000
 const MATCH_BYTES_MIN = 4
 const GROW_BYTES = 65_536
 
+export function isLz4Frame(body: Buffer): boolean {
+  return body.length >= 4 && body.readUInt32LE(0) === FRAME_MAGIC
+}
+
 /**
- * Decodes a frame. Throws RangeError if it is damaged, needs a dictionary or expands to more than
- * `bytesMax`. Does not verify checksums.
+ * Decodes either form. Throws RangeError if it is damaged, needs a dictionary or expands to more
+ * than `bytesMax`. Does not verify checksums.
  */
-export function decodeLz4Frame(frame: Buffer, bytesMax: number): Buffer {
-  if (frame.readUInt32LE(0) !== FRAME_MAGIC) throw new RangeError('this is not an LZ4 frame')
+export function decodeLz4(body: Buffer, bytesMax: number): Buffer {
+  const out = new Output(Math.min(bytesMax, body.length * 4 + GROW_BYTES), bytesMax)
+  if (isLz4Frame(body)) return decodeFrame(body, out)
+  decodeBlock(body.subarray(4), out)
+  if (out.toBuffer().length !== body.readUInt32LE(0)) throw new RangeError('this is not LZ4')
+  return out.toBuffer()
+}
+
+function decodeFrame(frame: Buffer, out: Output): Buffer {
   const flags = frame.readUInt8(4)
   if (flags >> 6 !== 1) throw new RangeError(`LZ4 frames of version ${flags >> 6} are not known`)
   if ((flags & FLAG_DICTIONARY) !== 0) throw new RangeError('the LZ4 frame needs a dictionary')
   let at = 7 + ((flags & FLAG_CONTENT_SIZE) === 0 ? 0 : 8)
-  const out = new Output(Math.min(bytesMax, frame.length * 4 + GROW_BYTES), bytesMax)
   for (;;) {
     const word = frame.readUInt32LE(at)
     at += 4
