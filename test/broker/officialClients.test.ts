@@ -235,9 +235,9 @@ t.test('a reset waits for the next pull, unless the members need a notification'
   }
   t.equal(await remarkAfterReset('resetJava', JAVA), 'OFFSET_RESET')
   t.equal(await remarkAfterReset('resetGo', GO), 'OFFSET_RESET')
-  t.equal(await remarkAfterReset('resetCpp', CPP), 'OFFSET_OVERFLOW_ONE')
+  t.equal(await remarkAfterReset('resetCpp', CPP), 'the offset is being reset')
   const broadcasting = { messageModel: 'BROADCASTING' }
-  t.equal(await remarkAfterReset('resetAll', JAVA, broadcasting), 'OFFSET_OVERFLOW_ONE')
+  t.equal(await remarkAfterReset('resetAll', JAVA, broadcasting), 'the offset is being reset')
 })
 
 t.test('a skip reaches a push consumer that has fetched everything', async t => {
@@ -256,6 +256,36 @@ t.test('a skip reaches a push consumer that has fetched everything', async t => 
   t.equal((await member.invoke(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, skip)).code, 0)
   t.equal(broker.store.tables.consumerOffset('stuck', 'Skip', 0), 1)
   if (t.equal(broker.resets.find('stuck', 'Skip', 0), null)) await notified
+})
+
+t.test('a skip reaches a push consumer that ignores notifications', async t => {
+  const tool = Object.assign(clientOf(t, JAVA), { version: 513 })
+  for (const body of ['a', 'b', 'c']) await tool.send('Ignored', body)
+  const skipping = async (group: string, version: number, more = {}) => {
+    const members = ['1', '2'].map(id => Object.assign(clientOf(t, JAVA, group + id), { version }))
+    for (const member of members) await member.heartbeat(group, { Ignored: {} }, more)
+    const commit = { consumerGroup: group, topic: 'Ignored', queueId: 0, commitOffset: 0 }
+    await members[0]!.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, commit)
+    const skip = { topic: 'Ignored', group, timestamp: -1, queueId: 0, isForce: true }
+    t.equal((await tool.invoke(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, skip)).code, 0)
+    return async (member: number, offset: number): Promise<string> => {
+      const { code, extFields } = await members[member]!.pull('Ignored', 0, offset, { group })
+      return `${code} ${extFields?.['nextBeginOffset']}`
+    }
+  }
+  const ons = await skipping('ons', 121)
+  t.equal(await ons(0, 1), '21 3', 'ali-ons is moved at once')
+
+  const unknown = await skipping('unknown', 513)
+  t.equal(await unknown(0, 1), '20 1', 'a pull may have crossed the notification')
+  t.equal(await unknown(0, 1), '21 3', 'the next one has not')
+  t.equal(await unknown(0, 3), '19 3')
+  t.equal(await unknown(1, 1), '0 3', 'the reset has ended for the group')
+
+  const all = await skipping('all', 121, { messageModel: 'BROADCASTING' })
+  t.equal(await all(0, 3), '19 3')
+  t.strictSame([await all(1, 1), await all(1, 1)], ['20 1', '21 3'], 'each must follow')
+  t.equal(await all(0, 2), '0 3')
 })
 
 t.test('a commit that races with a reset does not keep the client from following', async t => {

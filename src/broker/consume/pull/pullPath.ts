@@ -79,6 +79,7 @@ const TAIL_MESSAGES_MAX = 32
 /** Time after which a pull without memory returns to its client, which times out at 10 s, ms. */
 const MEMORY_WAIT_MS = 5_000
 
+const beingReset = response(ResponseCode.SERVICE_NOT_AVAILABLE, 'the offset is being reset')
 const tooManyHeld = response(
   ResponseCode.SYSTEM_BUSY,
   'too many pulls wait for messages: raise the memory, or else pullThreadPoolQueueCapacity'
@@ -242,8 +243,12 @@ export class PullPath {
       pull.connection.respond(pull, rejected)
       return
     }
-    const reset = this.#broker.resets.find(pull.group, pull.topic, pull.queueId)
-    if (reset !== null && this.#isReset(pull, reset)) return
+    const reset = this.#broker.resets.check(pull)
+    if (reset !== null) {
+      if (reset === 'defer') pull.connection.respond(pull, beingReset)
+      else this.#redirect(pull, ResponseCode.PULL_OFFSET_MOVED, 'OFFSET_RESET', reset)
+      return
+    }
     // Offsets beyond the end are those of another queue. Committing them would skip the backlog.
     const mayCommit = !isOrdinary || Math.max(pull.offset, pull.commitOffset) <= pull.queueEnd
     if (first && mayCommit && !pull.wasSlowed && usage?.mayOverdraw('command', 0) !== false)
@@ -355,21 +360,6 @@ export class PullPath {
   #redirectIfUnread(pull: Pull): boolean {
     if (pull.connection.bufferedBytes <= UNREAD_BYTES_MAX) return false
     this.#redirect(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, 'ANSWERS_NOT_READ', pull.offset)
-    return true
-  }
-
-  /**
-   * Returns true if it responded to the pull because its queue was reset to another offset
-   * (useServerSideResetOffset of RocketMQ 5.3).
-   */
-  #isReset(pull: Pull, offset: number): boolean {
-    // After a fork, the client may get the other end of a gap from its offset query.
-    const resolved = this.#broker.store.queues.resolve(pull.topic, pull.queueId, offset)
-    if (pull.offset === offset || pull.offset === resolved) {
-      this.#broker.resets.complete(pull.group, pull.topic, pull.queueId)
-      return false
-    }
-    this.#redirect(pull, ResponseCode.PULL_OFFSET_MOVED, 'OFFSET_RESET', offset)
     return true
   }
 

@@ -8,9 +8,7 @@ import {
   ResponseCode,
   requestOf,
   response,
-  type StoredMessage,
-  Version,
-  versionName
+  type StoredMessage
 } from '../../../protocol/index.ts'
 import type { Yielder } from '../../core/largeResponses.ts'
 import type { ClientInfo } from '../../metadata/clients/index.ts'
@@ -50,13 +48,7 @@ export class PullMode extends QueueProgress {
         ResponseCode.CONSUMER_NOT_ONLINE,
         `Consumer not online, so can not reset offset, Group: ${group} Topic: ${topic.topicName} Timestamp: ${timestamp}`
       )
-    const old = members.find(member => member.version < Version.V3_0_7_SNAPSHOT)
-    if (old !== undefined)
-      return response(
-        ResponseCode.SYSTEM_ERROR,
-        `the client does not support this feature. version=${versionName(old.version)}`
-      )
-    notifyMembers(reset, members, this.broker)
+    this.#notify(reset, members)
     // A member may die before it commits, and a queue may have no owner at the moment. For
     // RocketMQ's clients, the offsets change only when they commit, as with RocketMQ.
     const stores = !isBroadcasting && reset.isStored !== true && members.every(isOwnClient)
@@ -71,7 +63,9 @@ export class PullMode extends QueueProgress {
   async #resetAtBroker(reset: Reset, members: readonly ClientInfo[]): Promise<null> {
     const { consumers, store, resets } = this.broker
     const { group } = reset
-    const pushes = members.length > 0 && consumers.find(group)?.consumeType === 'CONSUME_PASSIVELY'
+    const follows =
+      members.length > 0 && members.every(each => abilitiesOf(each).followsResetRequest)
+    const pushes = follows && consumers.find(group)?.consumeType === 'CONSUME_PASSIVELY'
     const isSkip = ([{ topic, queueId }, offset]: Reset['offsets'][number]): boolean =>
       pushes && !reset.isAtBroker && offset > store.tables.consumerOffset(group, topic, queueId)
     const skips = { ...reset, offsets: reset.offsets.filter(isSkip) }
@@ -79,8 +73,20 @@ export class PullMode extends QueueProgress {
     if (offsets.length > 0) await storeOffsets({ ...reset, offsets, isAtBroker: true }, this.broker)
     if (skips.offsets.length === 0) return null
     for (const [{ topic, queueId }] of skips.offsets) resets.complete(group, topic, queueId)
-    notifyMembers(skips, members, this.broker)
+    this.#notify(skips, members)
     return await storeOffsets(skips, this.broker)
+  }
+
+  /** Notifies the members, and lets the pulls of push consumers show whether they have followed. */
+  #notify(reset: Reset, members: readonly ClientInfo[]): void {
+    const { consumers, resets } = this.broker
+    const { group } = reset
+    notifyMembers(reset, members, this.broker)
+    const { consumeType, messageModel } = consumers.find(group) ?? {}
+    const connections = members.filter(each => !isOwnClient(each)).map(each => each.connection)
+    if (consumeType !== 'CONSUME_PASSIVELY' || connections.length === 0) return
+    for (const [{ topic, queueId }, offset] of reset.offsets)
+      resets.expect({ group, topic, queueId, offset }, connections, messageModel === 'BROADCASTING')
   }
 
   /** Returns whether the next pull announces a reset. A notification may be lost or ignored. */

@@ -1,4 +1,5 @@
 import {
+  abilitiesOf,
   fieldText,
   logicalBrokerName,
   type QueueTable,
@@ -36,6 +37,12 @@ export async function resetStatic(
   const table = await logicalOffsetsByTime(topic, timestamp, caller, broker)
   const members = [...(broker.consumers.find(group)?.members.values() ?? [])]
   const popMode = broker.modes.all.find(mode => mode.serves(topic.topicName, group))
+  const ignoring = members.find(member => !abilitiesOf(member).followsResetRequest)
+  if (ignoring !== undefined && popMode === undefined)
+    return response(
+      ResponseCode.SYSTEM_ERROR,
+      `${ignoring.clientId} may ignore the reset of a static topic. Stop the consumers of ${group}, and try again`
+    )
   if (popMode !== undefined) {
     const offsets = await byTime(reset, -1, Version.V5_0_0, broker)
     if (!Array.isArray(offsets)) return offsets

@@ -1,5 +1,11 @@
 import { reasonOf } from '../../../platform/index.ts'
-import { type GroupQueue, NUMBER_VALUES, ValueMap } from '../../../store/index.ts'
+import type { Connection } from '../../../remoting/index.ts'
+import {
+  type ConsumerOffset,
+  type GroupQueue,
+  NUMBER_VALUES,
+  ValueMap
+} from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 
@@ -7,6 +13,15 @@ type Needs = Pick<CoreContext, 'store' | 'term' | 'logger'>
 
 /** Offsets by `keyOf`. */
 const RESETS = new ValueMap('resetOffsets', NUMBER_VALUES)
+
+/** A reset that push consumers were notified of (220), and that a pull has yet to confirm. */
+interface Notified {
+  readonly offset: number
+  /** Whether each member reads the queue. Otherwise the first to follow ends the reset. */
+  readonly isBroadcasting: boolean
+  /** For each member that has not followed, whether one of its pulls was deferred. */
+  readonly members: WeakMap<Connection, boolean>
+}
 
 /**
  * Offsets that were reset at the broker (`useServerSideResetOffset` of RocketMQ 5.3) and that their
@@ -18,6 +33,8 @@ export class PendingResets {
   readonly #broker: Needs
   /** Finished resets whose removal is not committed yet. */
   readonly #ending = new Set<string>()
+  /** By `keyOf`. Only for the current term: another leader may have made a later reset. */
+  readonly #notified = new Map<string, Notified>()
 
   constructor(broker: Needs) {
     this.#broker = broker
@@ -30,6 +47,40 @@ export class PendingResets {
     const key = keyOf(group, topic, queueId)
     const offset = RESETS.get(tables, key)
     return offset === undefined || this.#ending.has(key) ? null : offset
+  }
+
+  /** Expects the next pulls of notified members to start at the offset of a reset. */
+  expect(at: ConsumerOffset, connections: readonly Connection[], isBroadcasting: boolean): void {
+    const members = new WeakMap(connections.map(each => [each, false]))
+    if (this.#notified.size === 0) this.#broker.term.onEnd(() => this.#notified.clear())
+    const key = keyOf(at.group, at.topic, at.queueId)
+    this.#notified.set(key, { offset: at.offset, isBroadcasting, members })
+  }
+
+  /**
+   * Returns the offset to which a pull must be moved; null if it may run. The first pull that
+   * misses a notified offset is deferred, because it may have crossed the notification, and Go
+   * reads a queue twice if it gets both. A pull after that response has ignored the notification.
+   */
+  check(pull: ConsumerOffset & { readonly connection: Connection }): number | 'defer' | null {
+    const { store } = this.#broker
+    if (this.#notified.size === 0 && RESETS.size(store.tables) === 0) return null
+    const { group, topic, queueId, connection } = pull
+    const key = keyOf(group, topic, queueId)
+    const notified = this.#notified.get(key)
+    const wasDeferred = notified?.members.get(connection)
+    const offset = wasDeferred === undefined ? this.find(group, topic, queueId) : notified!.offset
+    // After a fork, the client may get the other end of a gap from its offset query.
+    const isAt = (to: number) =>
+      [to, store.queues.resolve(topic, queueId, to)].includes(pull.offset)
+    if (offset !== null && !isAt(offset)) {
+      if (wasDeferred !== false) return offset
+      notified!.members.set(connection, true)
+      return 'defer'
+    }
+    if (notified?.isBroadcasting) notified.members.delete(connection)
+    else this.complete(group, topic, queueId)
+    return null
   }
 
   /** Returns whether this follower must leave a pull to the leader, which announces its reset. */
@@ -53,6 +104,7 @@ export class PendingResets {
       ...offsets.map(({ queueId, offset }) => {
         const key = keyOf(group, topic, queueId)
         this.#ending.delete(key)
+        this.#notified.delete(key)
         return term.execute(RESETS.put(key, offset), { group })
       }),
       term.execute(
@@ -73,15 +125,17 @@ export class PendingResets {
 
   /** Ends the queue's reset, if any: the consumer pulls from its offset, or another replaces it. */
   complete(group: string, topic: string, queueId: number): void {
+    this.#notified.delete(keyOf(group, topic, queueId))
     if (this.find(group, topic, queueId) !== null)
       this.#end(this.#broker.term, keyOf(group, topic, queueId))
   }
 
   /** Removes the resets of a deleted topic or group. */
   remove(term: LeaderTerm, of: { group?: string; topic?: string }): void {
-    for (const key of RESETS.keys(this.#broker.store.tables)) {
+    for (const key of [...RESETS.keys(this.#broker.store.tables), ...this.#notified.keys()]) {
       const [topic, group] = key.split('@')
-      if (of.topic === topic || of.group === group) this.#end(term, key)
+      if (of.topic !== topic && of.group !== group) continue
+      if (!this.#notified.delete(key)) this.#end(term, key)
     }
   }
 

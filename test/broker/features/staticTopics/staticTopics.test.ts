@@ -538,3 +538,18 @@ t.test('sends for a queue that has moved resume when its group is started', asyn
   const pulled = await oldClient(t, started.address).pull('Moved', 0, 0)
   t.strictSame([...new Set(bodiesOf(pulled))], ['before', 'after'])
 })
+
+t.test('a reset is rejected while a member may ignore its notification', async t => {
+  const { a } = await twoGroups(t)
+  t.testdir()
+  await mqadmin(t, a, 'updateStaticTopic -b a -t Ignored -qn 1')
+  const reset = { topic: 'Ignored', group: 'G', timestamp: -1, isForce: true }
+  const tool = newClient(t, a.leader())
+  const member = oldClient(t, a.leader().address)
+  await member.heartbeat('G', { Ignored: {} })
+  t.equal((await tool.invoke(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, reset)).code, 0)
+  member.version = Version.V3_4_9
+  await member.heartbeat('G', { Ignored: {} })
+  const { remark } = await tool.invoke(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, reset)
+  t.match(remark, 'Stop the consumers of G')
+})
