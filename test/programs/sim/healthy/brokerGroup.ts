@@ -86,11 +86,18 @@ export class BrokerGroup {
     member.disk.wipe()
     member.state.wipe()
     const { availability } = this.#cluster
-    if (this.members.length > 1) availability.happened('memberWiped', addressOf(member))
-    else {
+    if (this.members.length === 1) {
       availability.happened('storeLost')
       availability.forget(this.name)
+      return
     }
+    const ends = [
+      this.#downtimes.get(member)!,
+      availability.begin('memberWiped', addressOf(member))
+    ]
+    this.#downtimes.set(member, () => {
+      for (const end of ends) end()
+    })
   }
 
   /** Names a single broker without a store after its host. The former name never returns. */
