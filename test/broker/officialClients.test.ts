@@ -286,6 +286,27 @@ t.test('a skip reaches a push consumer that ignores notifications', async t => {
   t.equal(await all(0, 3), '19 3')
   t.strictSame([await all(1, 1), await all(1, 1)], ['20 1', '21 3'], 'each must follow')
   t.equal(await all(0, 2), '0 3')
+
+  const moving = await skipping('moving', 513)
+  t.equal(await moving(0, 1), '20 1')
+  const again = clientOf(t, JAVA, 'moving1')
+  const codeAt = async (offset: number): Promise<number> =>
+    (await again.pull('Ignored', 0, offset, { group: 'moving' })).code
+  t.strictSame([await codeAt(1), await codeAt(1)], [20, 21], 'also over a new connection')
+})
+
+t.test('a member that has followed a reset at a follower is not moved back', async t => {
+  const member = clientOf(t, CPP, 'rewound')
+  for (const body of ['a', 'b', 'c']) await member.send('Rewound', body)
+  await member.heartbeat('rewound', { Rewound: {} })
+  broker.config.update([['slaveReadEnable', 'true']])
+  t.teardown(() => void broker.config.update([['slaveReadEnable', 'false']]))
+  const reset = { topic: 'Rewound', group: 'rewound', timestamp: 0, queueId: 0, isForce: true }
+  const tool = Object.assign(clientOf(t, JAVA), { version: 513 })
+  const commit = { consumerGroup: 'rewound', topic: 'Rewound', queueId: 0, commitOffset: 3 }
+  await member.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, commit)
+  t.equal((await tool.invoke(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, reset)).code, 0)
+  t.equal((await member.pull('Rewound', 0, 2, { group: 'rewound' })).remark, 'FOUND')
 })
 
 t.test('a commit that races with a reset does not keep the client from following', async t => {

@@ -83,15 +83,20 @@ export class PullMode extends QueueProgress {
     const { group } = reset
     notifyMembers(reset, members, this.broker)
     const { consumeType, messageModel } = consumers.find(group) ?? {}
-    const connections = members.filter(each => !isOwnClient(each)).map(each => each.connection)
-    if (consumeType !== 'CONSUME_PASSIVELY' || connections.length === 0) return
+    const ids = members.filter(each => !isOwnClient(each)).map(each => each.clientId)
+    if (consumeType !== 'CONSUME_PASSIVELY' || ids.length === 0) return
     for (const [{ topic, queueId }, offset] of reset.offsets)
-      resets.expect({ group, topic, queueId, offset }, connections, messageModel === 'BROADCASTING')
+      resets.expect(
+        { group, topic, queueId, offset },
+        messageModel === 'BROADCASTING' ? new Set(ids) : null
+      )
   }
 
   /** Returns whether the next pull announces a reset. A notification may be lost or ignored. */
   #isAtBroker(reset: Reset, members: readonly ClientInfo[]): boolean {
-    if (this.broker.config.values.useServerSideResetOffset !== 'auto') return reset.isAtBroker
+    const isSet = this.broker.config.values.useServerSideResetOffset !== 'auto'
+    const allFollow = members.every(member => abilitiesOf(member).followsResetRequest)
+    if (isSet && (reset.isAtBroker || allFollow)) return reset.isAtBroker
     // A member that pops would end the reset before the others have pulled.
     if (reset.isStored === true) return false
     // A disconnected consumer may return with its old offset.

@@ -8,8 +8,11 @@ import {
 } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import type { ConsumerTable } from '../clients/consumers.ts'
 
-type Needs = Pick<CoreContext, 'store' | 'term' | 'logger'>
+type Needs = Pick<CoreContext, 'store' | 'term' | 'logger' | 'config'> & {
+  readonly consumers: ConsumerTable
+}
 
 /** Offsets by `keyOf`. */
 const RESETS = new ValueMap('resetOffsets', NUMBER_VALUES)
@@ -17,10 +20,10 @@ const RESETS = new ValueMap('resetOffsets', NUMBER_VALUES)
 /** A reset that push consumers were notified of (220), and that a pull has yet to confirm. */
 interface Notified {
   readonly offset: number
-  /** Whether each member reads the queue. Otherwise the first to follow ends the reset. */
-  readonly isBroadcasting: boolean
-  /** For each member that has not followed, whether one of its pulls was deferred. */
-  readonly members: WeakMap<Connection, boolean>
+  /** Ids of the broadcasting members that have yet to follow; null if any one pull ends it. */
+  readonly broadcasters: Set<string> | null
+  /** The connections on which a pull was deferred. */
+  readonly deferred: WeakSet<Connection>
 }
 
 /**
@@ -50,11 +53,10 @@ export class PendingResets {
   }
 
   /** Expects the next pulls of notified members to start at the offset of a reset. */
-  expect(at: ConsumerOffset, connections: readonly Connection[], isBroadcasting: boolean): void {
-    const members = new WeakMap(connections.map(each => [each, false]))
+  expect(at: ConsumerOffset, broadcasters: Set<string> | null): void {
     if (this.#notified.size === 0) this.#broker.term.onEnd(() => this.#notified.clear())
     const key = keyOf(at.group, at.topic, at.queueId)
-    this.#notified.set(key, { offset: at.offset, isBroadcasting, members })
+    this.#notified.set(key, { offset: at.offset, broadcasters, deferred: new WeakSet() })
   }
 
   /**
@@ -63,22 +65,25 @@ export class PendingResets {
    * reads a queue twice if it gets both. A pull after that response has ignored the notification.
    */
   check(pull: ConsumerOffset & { readonly connection: Connection }): number | 'defer' | null {
-    const { store } = this.#broker
+    const { store, config, consumers } = this.#broker
     if (this.#notified.size === 0 && RESETS.size(store.tables) === 0) return null
     const { group, topic, queueId, connection } = pull
     const key = keyOf(group, topic, queueId)
     const notified = this.#notified.get(key)
-    const wasDeferred = notified?.members.get(connection)
-    const offset = wasDeferred === undefined ? this.find(group, topic, queueId) : notified!.offset
+    const clientId = consumers.find(group)?.members.get(connection.id)?.clientId ?? ''
+    if (notified?.broadcasters?.has(clientId) === false) return null
+    const offset = notified?.offset ?? this.find(group, topic, queueId)
+    if (offset === null) return null
     // After a fork, the client may get the other end of a gap from its offset query.
-    const isAt = (to: number) =>
-      [to, store.queues.resolve(topic, queueId, to)].includes(pull.offset)
-    if (offset !== null && !isAt(offset)) {
-      if (wasDeferred !== false) return offset
-      notified!.members.set(connection, true)
+    const isAt = [offset, store.queues.resolve(topic, queueId, offset)].includes(pull.offset)
+    // A member may have followed a notification, and read on at a follower.
+    const mayBePast = notified && pull.offset > offset && config.values.slaveReadEnable
+    if (!isAt && !mayBePast) {
+      if (notified === undefined || notified.deferred.has(connection)) return offset
+      notified.deferred.add(connection)
       return 'defer'
     }
-    if (notified?.isBroadcasting) notified.members.delete(connection)
+    if (notified?.broadcasters) notified.broadcasters.delete(clientId)
     else this.complete(group, topic, queueId)
     return null
   }
