@@ -334,27 +334,31 @@ for (const order of [false, true])
       }
     )
 
-scripted('a failed message of a lite topic is not dropped by other tags', async environment => {
-  const { mq } = environment
-  await environment.updateTopic('T', 1, '-a', '+message.type=LITE')
-  await environment.mqadmin(
-    'updateSubGroup',
-    '-c',
-    'C',
-    '-g',
-    'G',
-    '--attributes',
-    '+lite.bind.topic=T'
-  )
-  const options = { group: 'G', liteTopics: ['l'] }
-  const first = await mq.consume('T', { ...options, tags: ['b'] }, fail)
-  await mq.send('T', 'b', { tag: 'b', liteTopic: 'l' })
-  await environment.pause(500)
-  await first.close()
-  await mq.consume('T', { ...options, tags: ['a'] }, () => {})
-  await environment.pause(20_000)
-  expect(await deadLettersOf(environment, 'G'), `b: ${UNSELECTED}`)
-})
+for (const [how, handle] of [
+  ['failed', fail],
+  ['interrupted', () => new Promise(() => {})]
+] as const)
+  scripted(`a lite topic's ${how} message is not dropped by other tags`, async environment => {
+    const { mq } = environment
+    await environment.updateTopic('T', 1, '-a', '+message.type=LITE')
+    await environment.mqadmin(
+      'updateSubGroup',
+      '-c',
+      'C',
+      '-g',
+      'G',
+      '--attributes',
+      '+lite.bind.topic=T'
+    )
+    const options = { group: 'G', liteTopics: ['l'], closeTimeoutMs: 100 }
+    const first = await mq.consume('T', { ...options, tags: ['b'] }, handle)
+    await mq.send('T', 'b', { tag: 'b', liteTopic: 'l' })
+    await environment.pause(500)
+    await Promise.all([first.close(), environment.pause(500)])
+    await mq.consume('T', { ...options, tags: ['a'] }, () => {})
+    await environment.pause(20_000)
+    expect(await deadLettersOf(environment, 'G'), `b: ${UNSELECTED}`)
+  })
 
 scripted("a pull never gets another member's filter", async environment => {
   await environment.updateTopic('T', 1)
@@ -396,7 +400,8 @@ t.test('a skip at a follower is reported until an operator clears it', async t =
 scripted('check names a client id that two live processes have', async environment => {
   await environment.updateTopic('T', 1)
   const connect = () => memberOf(environment, '*', 'host@shop')
-  const isNamed = async () => (await findings(environment)).includes('"host@shop" of G: several')
+  const isNamed = async () =>
+    (await findings(environment)).includes('"host@shop" of G: with the client id')
   const first = connect()
   for (const sameProcess of [first, connect(), first]) await sameProcess.heartbeat(1)
   await environment.pause(10)

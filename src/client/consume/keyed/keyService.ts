@@ -95,7 +95,10 @@ export class KeyService extends HeldMessages<KeyBatch> {
   }
 
   protected abandon(keyBatch: KeyBatch): void {
-    if (!keyBatch.isLost) this.#release(keyBatch, 0)
+    // Only its count tells the next subscriber of a lite topic that a message has begun.
+    const hasBegun = keyBatch.liteTopic !== null && keyBatch.calls.size > 0
+    if (!keyBatch.isLost)
+      this.#release(keyBatch, 0, hasBegun ? this.group.options.messagesPerCall : 0)
     keyBatch.markLost()
   }
 
