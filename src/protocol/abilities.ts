@@ -54,8 +54,6 @@ const UNKNOWN = {
   repeatsOffsetQuery: false,
   /** Whether it filters the messages of a pull by their tags again. */
   filtersTags: false,
-  /** Whether it runs a popped message whose retry count exceeds its own limit. */
-  runsPoppedOverLimit: false,
   /** Whether the suite `migration` takes it through a cutover. */
   isTestedInCutover: false,
 
@@ -89,7 +87,6 @@ const CAREFUL = {
 const JAVA = {
   ...CAREFUL,
   language: LanguageCode.JAVA,
-  isTestedInCutover: true,
   seeks: true,
   resendsUnderOldName: true
 }
@@ -120,14 +117,14 @@ const REMOTING_ROWS: readonly Row[] = [
     evidence: 'test/client. It marks a body that it cannot decompress as `undecoded`',
     ...{ ...CAREFUL, language: OWN_LANGUAGE, from: OWN_VERSION, to: OWN_VERSION },
     codecs: Codec.zlib | Codec.lz4Frame | Codec.lz4Block | Codec.zstd | Codec.unknown,
-    filtersTags: false,
-    runsPoppedOverLimit: true
+    filtersTags: false
   },
   {
-    name: 'Java',
+    name: 'Java from 4.9.4',
     evidence: '4.9.8 and 5.5.1 in the suites `remoting` and `client-faults`',
     ...{ ...JAVA, from: Version.V4_9_4 },
     codecs: Codec.zlib | Codec.lz4Frame | Codec.zstd,
+    isTestedInCutover: true,
     risks: [
       POP_WITHOUT_RETRIES,
       {
@@ -213,7 +210,15 @@ const REMOTING_ROWS: readonly Row[] = [
     name: '`rocketmq-client-rust`',
     evidence: '1.0.0 in `client-faults`, and its sources. Its LZ4 is a block after its size',
     ...{ ...CAREFUL, language: LanguageCode.RUST, from: Version.V5_3_1_SNAPSHOT },
-    codecs: Codec.zlib | Codec.lz4Block | Codec.zstd
+    codecs: Codec.zlib | Codec.lz4Block | Codec.zstd,
+    risks: [
+      {
+        use: 'popping',
+        loses:
+          'nothing, but is shown the retry count 0: it would drop a message beyond its unreported limit',
+        remedy: "the group's `retryMaxTimes`"
+      }
+    ]
   }
 ]
 

@@ -52,9 +52,10 @@ export function clientMessage(message: ReceivedMessage, delivery: Delivery): Mes
   const deliverMs = Number(properties.get(MessageProperty.TIMER_DELIVER_MS))
   return {
     topic: delivery.topic,
-    userProperties: Object.fromEntries(
-      [...properties].filter(([name]) => !RESERVED_PROPERTIES.has(name))
-    ),
+    userProperties: Object.fromEntries([
+      ...[...properties].filter(([name]) => !RESERVED_PROPERTIES.has(name)),
+      ...(message.undecoded === null ? [] : [['LMQ_UNDECODED', message.undecoded]])
+    ]),
     systemProperties: {
       tag: message.tag ?? undefined,
       keys: message.keys,

@@ -45,7 +45,7 @@ export function clientsPage(): string {
         'remoting client',
         'decompresses',
         'follows a notification of a reset',
-        'retries a failed send-back',
+        'retries until a send-back is stored',
         'repeats a failed offset query',
         'evidence'
       ],

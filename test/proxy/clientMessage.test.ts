@@ -78,5 +78,8 @@ t.test('times keep their milliseconds', async t => {
 
 t.test('no body is marked as compressed, because a client may drop the response at it', async t => {
   t.equal(converted({}).systemProperties?.bodyEncoding, Encoding.IDENTITY)
-  t.equal(converted({}, { undecoded: 'ZSTD' }).systemProperties?.bodyEncoding, Encoding.IDENTITY)
+  t.match(converted({}, { undecoded: 'ZSTD' }), {
+    systemProperties: { bodyEncoding: Encoding.IDENTITY },
+    userProperties: { LMQ_UNDECODED: 'ZSTD' }
+  })
 })

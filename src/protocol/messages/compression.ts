@@ -73,7 +73,10 @@ export function compressionOf(sysFlag: number): Compression | null {
 export function codecOf(body: Buffer, sysFlag: number): number {
   const kind = KINDS[(sysFlag & MessageSysFlag.compressionMask) >> 8]
   if (body.length < 4 || kind === undefined) return Codec.unknown
-  if (kind === 'LZ4') return isLz4Frame(body) ? Codec.lz4Frame : Codec.lz4Block
+  if (kind === 'LZ4' && isLz4Frame(body)) return Codec.lz4Frame
+  // A block begins with its plain size, and expands 255 times at most.
+  if (kind === 'LZ4')
+    return body.readUInt32LE(0) < 255 * body.length ? Codec.lz4Block : Codec.unknown
   if (kind === 'ZSTD') return body.readUInt32LE(0) === ZSTD_MAGIC ? Codec.zstd : Codec.unknown
   // RFC 1950, 2.2: the method is 8, and the first two bytes are a multiple of 31.
   return body[0]! % 16 === 8 && body.readUInt16BE(0) % 31 === 0 ? Codec.zlib : Codec.unknown

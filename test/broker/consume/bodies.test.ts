@@ -103,11 +103,14 @@ t.test('large bodies are decompressed in several pulls, and none is left out', a
 t.test('a body that cannot be decompressed comes alone, and a condition names it', async t => {
   for (const [topic, body, sysFlag] of [
     ['Huge', lz4Block(16_000_000), LZ4],
+    ['NoLz4', Buffer.from('not compressed'), LZ4],
     ['NoZlib', Buffer.from('not compressed'), ZLIB],
     ['Cut', bytesOf('packedZSTD').subarray(0, 20), ZSTD]
   ] as const) {
     await fill(t, topic, [body, sysFlag])
-    const bodies = (await pulls(t, ONS, topic)).map(each => each.map(({ body }) => body))
+    const bodies = (await pulls(t, topic === 'NoLz4' ? RUST : ONS, topic)).map(each =>
+      each.map(({ body }) => body)
+    )
     t.strictSame(bodies, [[Buffer.from('first')], [body], [Buffer.from('last')]])
     t.match(await unreadable(), `Of${topic} in ${topic} (queue 0, offset 1)`)
   }
@@ -121,4 +124,21 @@ t.test('a pop has only bodies that its reader can decode', async t => {
     ['first', 'a'.repeat(5000), 'not compressed', 'last'].map(text => [text, 0])
   )
   t.match(await unreadable(), 'Popping in Popped (queue 0, offset 2)')
+})
+
+t.test('bodies that overfill a pop come singly afterwards', async t => {
+  const large: [Buffer, number] = [lz4Block(6_000_000), LZ4]
+  await fill(t, 'Full', large, large, large)
+  const client = clientOf(t, JAVA)
+  const readable: number[] = []
+  while (!readable.includes(4)) {
+    const { body } = await client.pop('Full', { group: 'Full', invisibleMs: 500, pollMs: 5_000 })
+    // Like Java, which drops the rest at a body that it cannot decode.
+    for (const message of decodeStoredMessages(body ?? Buffer.alloc(0))) {
+      if (message.sysFlag !== 0) break
+      readable.push(message.body.length)
+    }
+  }
+  t.strictSame(readable.slice(0, 3), [5, 6_000_000, 6_000_000])
+  t.match(await unreadable(), 'Full in Full')
 })

@@ -14,6 +14,8 @@ import { DeliveryPool } from '../../../store/index.ts'
 const RESPONSE_BYTES_MAX = 15 * 1_048_576
 /** Size from which a pull gets no further message, because decompression blocks the event loop. */
 const PULL_BYTES = 1_048_576
+/** Time after a failure for which a group's pops take one message, ms. */
+const SINGLY_MS = 3_600_000
 /** Maximum number of group and topic pairs in the summary. */
 const NAMED_MAX = 20
 
@@ -57,27 +59,37 @@ export class BodyConverter {
     return converted
   }
 
+  /** Returns whether a pop must take only one message, because a recent response had no room. */
+  popsSingly({ topic, group }: Reader): boolean {
+    const failure = this.#failures.size === 0 ? undefined : this.#failures.get(`${topic}@${group}`)
+    return failure !== undefined && this.#clock.monotonicMs() - failure.atMs < SINGLY_MS
+  }
+
   /**
    * Resolves to the body of a pop's response. Its messages are leased, and the header lists them in
-   * order, so none can be left out. One that cannot be converted is marked as plain, and fails in
-   * its handler. Those that get no memory stay as stored, and are redelivered.
+   * order, so none can be left out. One that cannot be converted is marked as plain. Those beyond
+   * the size limit stay as stored, and come singly when their invisible time has ended.
    */
   async forPop(body: Buffer, reader: Reader, memory: MemoryReservation): Promise<Buffer> {
     const lacked = lackedCodecs([body], reader.abilities.codecs)
     if (lacked === 0) return body
+    // A wait for memory releases the views of the log.
+    const messages = [...messagesOf([Buffer.from(body)])]
     if ((lacked & Codec.zstd) !== 0) await loadZstd()
-    memory.bytesMax = RESPONSE_BYTES_MAX
-    let bytes = body.length
-    let isFull = false
-    const converted = Array.from(messagesOf([body]), stored => {
-      if (isFull) return stored
-      const [message, isReadable] = convert(stored, reader, RESPONSE_BYTES_MAX - body.length)
-      if (!isReadable) this.#recordFailure(stored, reader)
-      bytes += message.length - stored.length
-      isFull = !memory.tryResize(bytes, DeliveryPool.cache)
-      return isFull ? stored : message
+    memory.bytesMax = Number.POSITIVE_INFINITY
+    return await memory.load(DeliveryPool.cache, () => {
+      let bytes = body.length
+      let isFull = false
+      const converted = messages.map(stored => {
+        if (isFull) return stored
+        const [message, isReadable] = convert(stored, reader, RESPONSE_BYTES_MAX)
+        bytes += message.length - stored.length
+        isFull = bytes > RESPONSE_BYTES_MAX && stored !== messages[0]
+        if (!isReadable || isFull) this.#recordFailure(stored, reader)
+        return isFull ? stored : message
+      })
+      return Buffer.concat(converted)
     })
-    return Buffer.concat(converted)
   }
 
   /** Names the groups that got an unreadable body within the last `ms`; null if there are none. */

@@ -41,7 +41,7 @@ export class PopRequest implements RequestHead {
   readonly maxMsgNums: number
   /** Whether the client has `bulkMsgNums`, which replaces it. RocketMQ does not know this field. */
   readonly isBulk: boolean
-  readonly maxMessages: number
+  maxMessages: number
   readonly invisibleMs: number
   /** Maximum long-polling time in ms; 0 or less if the request must not be held. */
   readonly pollMs: number

@@ -216,11 +216,13 @@ export class PopService implements Feature<DeliveryContext> {
       // Waiting jobs then move to the retry topic, which ordered pops read too.
       if (pop.order && leasedGroups.has(store.tables, pop.topic, pop.group))
         await leasedGroups.end(term, store.tables, pop.topic, pop.group)
+      if (isOwnClient(pop)) return await mode.take(pop, topic)
+      const { bodies } = this.#broker
+      if (bodies.popsSingly(pop)) pop.maxMessages = 1
       const result = await mode.take(pop, topic)
-      if (!result?.body || isOwnClient(pop)) return result
-      const readable = await this.#broker.bodies.forPop(result.body, pop, pop.memory)
-      const { runsPoppedOverLimit } = pop.abilities
-      result.body = runsPoppedOverLimit ? readable : await this.#retryLimits.cap(pop, readable)
+      if (!result?.body) return result
+      const readable = await bodies.forPop(result.body, pop, pop.memory)
+      result.body = await this.#retryLimits.cap(pop, readable)
       return result
     } finally {
       this.#running.remove(pop.group)

@@ -1,9 +1,9 @@
 import { BoundedMap } from '../../../platform/index.ts'
 import {
-  abilitiesOf,
   getBornTimestamp,
   getReconsumeTimes,
   getTotalSize,
+  isOwnClient,
   putReconsumeTimes
 } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
@@ -37,7 +37,7 @@ export class RetryLimits {
     this.#broker = broker
   }
 
-  /** Resolves to the body of a response to such a client, with lowered retry counts. */
+  /** Resolves to the body of a response to any client but ours, with lowered retry counts. */
   async cap(pop: PopRequest, body: Buffer): Promise<Buffer> {
     // The body may be a view of the log's memory.
     let copy: Buffer | undefined
@@ -59,7 +59,7 @@ export class RetryLimits {
     if (!isForwarded) return await this.#limitOf(connection, group)
     // Any member may have sent it.
     const limits = [...(this.#broker.consumers.find(group)?.members.values() ?? [])]
-      .filter(member => !abilitiesOf(member).runsPoppedOverLimit)
+      .filter(member => !isOwnClient(member))
       .map(member => this.#limitOf(member.connection, group))
     return limits.length === 0 ? 0 : Math.min(...(await Promise.all(limits)))
   }
