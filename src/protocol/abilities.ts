@@ -71,6 +71,8 @@ const UNKNOWN = {
   subVersionsPerMs: 1,
   /** Dialect: the TTL of its requests is in seconds instead of ms. */
   hasTtlInSeconds: false,
+  /** Dialect: it commits -1 in place of 0, so a queue has no offset before its first message. */
+  omitsOffsetZero: false,
   risks: [] as readonly ClientRisk[]
 }
 
@@ -143,6 +145,7 @@ const REMOTING_ROWS: readonly Row[] = [
     name: '`ali-ons`',
     evidence: '3.12.0 in `client-faults`. It declares Java 3.4.9, and handles no request',
     ...{ language: LanguageCode.JAVA, from: Version.V3_4_9, to: Version.V3_4_9 },
+    omitsOffsetZero: true,
     checksSendBack: true,
     filtersTags: true,
     addressesSendBack: true,

@@ -141,6 +141,20 @@ t.test('a message of ons-client waits for its delivery time', async t => {
   )
 })
 
+t.test("a pull of ali-ons at a queue's start stores the offset that it never commits", async t => {
+  await clientOf(t, JAVA).send('Zero', 'm')
+  const offsetAfterPull = async (group: string, version: number, offset: number, more = {}) => {
+    const member = Object.assign(clientOf(t, JAVA, group), { version })
+    await member.heartbeat(group, { Zero: {} }, more)
+    await member.pull('Zero', 0, offset, { group })
+    return broker.offsets.query(group, 'Zero', 0)
+  }
+  t.equal(await offsetAfterPull('zeroOns', 121, 0), 0)
+  t.equal(await offsetAfterPull('zeroLater', 121, 1), -1, 'it may have started at the end')
+  t.equal(await offsetAfterPull('zeroAll', 121, 0, { messageModel: 'BROADCASTING' }), -1)
+  t.equal(await offsetAfterPull('zeroJava', 513, 0), -1)
+})
+
 t.test('a Java POP consumer sees no retry count at which it drops a message', async t => {
   const client = clientOf(t, JAVA)
   const properties = new Map([['maxReconsumeTimes', '2']])

@@ -10,8 +10,15 @@ type Needs = Pick<ConsumeContext, 'offsets' | 'consumers' | 'audit'>
  * UPDATE_CONSUMER_OFFSET (15).
  */
 export function commitFromPull(pull: Pull, { offsets, consumers, audit }: Needs): void {
-  if ((pull.sysFlag & PullSysFlag.commitOffset) === 0 || pull.commitOffset < 0) return
-  const { account, group, topic, queueId, commitOffset } = pull
+  const { account, group, topic, queueId } = pull
+  const hasOffset = (pull.sysFlag & PullSysFlag.commitOffset) !== 0
+  // Without an offset, the group could start at the queue's end after a restart.
+  const impliesZero =
+    pull.abilities.omitsOffsetZero &&
+    pull.offset === 0 &&
+    consumers.find(group)?.messageModel === 'CLUSTERING'
+  if (hasOffset ? pull.commitOffset < 0 : !impliesZero) return
+  const commitOffset = hasOffset ? pull.commitOffset : 0
   const hasMoved = offsets.commitFromPull(group, topic, queueId, commitOffset)
   if (!hasMoved || account === '') return
   const caller = { connection: pull.connection, forwarded: false }
