@@ -19,6 +19,8 @@ export interface Step {
   readonly env?: Readonly<Record<string, string>>
   /** Overrides that of the suite. */
   readonly cores?: Cores
+  /** Needs besides those of the suite, which its other steps can do without. */
+  readonly needs?: readonly string[]
   /** Whether it may skip cases, such as those that a client does not support. */
   readonly maySkip?: true
 }
@@ -55,7 +57,7 @@ export interface SuiteStep extends Step {
 
 const stepIn =
   (schedule: Schedule) =>
-  (minutes: number, argv = '', more: Pick<Step, 'env' | 'cores' | 'maySkip'> = {}): Step => ({
+  (minutes: number, argv = '', more: Omit<Step, 'schedule' | 'minutes' | 'argv'> = {}): Step => ({
     schedule,
     minutes,
     argv: argv.match(/\S+/g) ?? [],
@@ -69,14 +71,19 @@ export const release = stepIn('release')
 
 /** Returns the steps of a schedule, in the order of the table. */
 export function stepsOf(suites: readonly Suite[], schedule: Schedule): SuiteStep[] {
-  return suites.flatMap(suite =>
-    suite.steps
-      .filter(step => step.schedule === schedule)
-      .map(step => ({
-        suite,
-        title: [suite.name, ...step.argv].join(' '),
-        cores: suite.cores,
-        ...step
-      }))
-  )
+  return suites.flatMap(declared => {
+    const steps = declared.steps.filter(step => step.schedule === schedule)
+    const suite = { ...declared, needs: needsOf(declared, steps) }
+    return steps.map(step => ({
+      suite,
+      title: [suite.name, ...step.argv].join(' '),
+      cores: suite.cores,
+      ...step
+    }))
+  })
+}
+
+/** Returns the needs of a suite with these steps; by default, with all. */
+export function needsOf(suite: Suite, steps: readonly Step[] = suite.steps): string[] {
+  return [...new Set([suite, ...steps].flatMap(({ needs = [] }) => needs))]
 }

@@ -2,7 +2,7 @@
 import process from 'node:process'
 import { buildFor, missingFor, runReported, runSuite } from './runSuite.ts'
 import { minutesOf } from './stepQueue.ts'
-import { SCHEDULES, type Suite, stepsOf } from './steps.ts'
+import { needsOf, SCHEDULES, type Suite, stepsOf } from './steps.ts'
 import { suitesBySection } from './suites.ts'
 
 const argv = process.argv.slice(2)
@@ -38,10 +38,8 @@ function list(word: string): void {
 }
 
 function describe(suite: Suite): string {
-  const missing = missingFor(suite)
-  const needs = (suite.needs ?? []).map(need =>
-    missing.includes(need) ? `${need} (missing)` : need
-  )
+  const missing = missingFor({ ...suite, needs: needsOf(suite) })
+  const needs = needsOf(suite).map(need => (missing.includes(need) ? `${need} (missing)` : need))
   const runs = SCHEDULES.flatMap(schedule => {
     const minutes = Math.ceil(minutesOf(stepsOf([suite], schedule)))
     return minutes > 0 ? `each ${schedule} ${minutes} min` : []

@@ -8,7 +8,7 @@ import { countCases } from './cases.ts'
 import { fakeSuite } from './fakeSuite.ts'
 import { runReported } from './runSuite.ts'
 import { minutesOf, partsOf } from './stepQueue.ts'
-import { SCHEDULES, type Suite, stepsOf } from './steps.ts'
+import { needsOf, SCHEDULES, type Suite, stepsOf } from './steps.ts'
 import { allSuites } from './suites.ts'
 
 const suites = allSuites()
@@ -100,7 +100,7 @@ t.test('CI knows the package of each need', async t => {
   const script = readFileSync('scripts/test/needs.sh', 'utf8')
   const known = [...script.matchAll(/^ +([\w |-]+)\) /gm)].flatMap(([, list]) => list!.split(' | '))
   t.strictSame(
-    suites.flatMap(({ needs = [] }) => needs).filter(need => !known.includes(need)),
+    suites.flatMap(suite => needsOf(suite)).filter(need => !known.includes(need)),
     []
   )
 })
