@@ -343,7 +343,7 @@ const COMPATIBILITY: Suite[] = [
     cores: 2,
     isIsolated: true,
     steps: [
-      // gRPC's simple consumer waits 5 s at each queue of a group that has no messages.
+      // gRPC's simple consumer can wait 5 s at a group that has no messages.
       commit(3, '--only kill --clients java5,go,grpc --slack 30000'),
       // With TLS, Go's goal allows for a pull that times out. Here it does not.
       commit(1.5, '--plain --only kill --clients java5,go --slack 17000'),
@@ -356,6 +356,7 @@ const COMPATIBILITY: Suite[] = [
       night(8, '--only scaling'),
       night(6, '--only addresses --clients java5,go,grpc,own'),
       night(16, '--only rollout,retired,proxy-link,follower'),
+      night(17, '--only start-kill,start-quorum,start-reset,start-scaling', { needs: ['cargo'] }),
       // A consumer that misses the crash stalls for about 30 s, which is more than the slack.
       night(30, '--plain --slack 17000'),
       night(4, '--plain --address haproxy --only kill-all,machine --clients java5'),

@@ -26,6 +26,8 @@ export interface Application {
 /** Runs the clients' programs, and counts their events. */
 export class Applications {
   readonly all: readonly Application[]
+  /** Results of further cases that a fault checks while they run, by title. */
+  readonly checks: Record<string, boolean> = {}
   readonly #clients: readonly Client[]
   readonly #directory: string
   readonly #env: NodeJS.ProcessEnv

@@ -45,6 +45,8 @@ export interface Client {
   readonly missesResets?: true
   /** Whether it has no TLS. It ignores the end of its tunnel, so a kill costs it its open pulls. */
   readonly needsTunnel?: true
+  /** Whether it takes part only in the faults with `restartsClients`. */
+  readonly isLessCommon?: true
   install?(): Promise<unknown>
   command(): string[]
 }
@@ -52,7 +54,13 @@ export interface Client {
 const GRPC_SOURCES = 'test/programs/interop/grpc'
 const GRPC_BUILD = interopFolder('grpc/java')
 const GO_PROGRAM = interopFolder('faults-go')
-const TUNNEL = [process.execPath, 'build/test/programs/interop/faults/tunnel.js', CLIENTS_CA]
+const RUST_BUILD = interopFolder('readers/rust')
+const ONS_VERSION = '3.12.0'
+const ONS_FOLDER = interopFolder(`ali-ons-${ONS_VERSION}`)
+const TUNNEL = IS_PRODUCTION
+  ? [process.execPath, 'build/test/programs/interop/faults/tunnel.js', CLIENTS_CA]
+  : []
+const run = promisify(execFile)
 
 export function topicOf(client: Client, kind: string): string {
   return `${client.name}_${kind}`
@@ -92,7 +100,7 @@ function grpc(language: string, command: (folder: string) => string[]): Client {
     title: `${name} gRPC ${version}`,
     kinds: without('seeking', 'batching'),
     needsProxy: true,
-    install: () => promisify(execFile)(`${GRPC_SOURCES}/build.sh`, [language, folder]),
+    install: () => run(`${GRPC_SOURCES}/build.sh`, [language, folder]),
     command: () => command(folder)
   }
 }
@@ -107,10 +115,10 @@ export const CLIENTS: readonly Client[] = [
     missesResets: true,
     needsTunnel: true,
     install: () =>
-      promisify(execFile)('go', ['build', '-buildvcs=false', '-o', GO_PROGRAM, './faults'], {
+      run('go', ['build', '-buildvcs=false', '-o', GO_PROGRAM, './faults'], {
         cwd: 'test/programs/interop/remoting/go'
       }),
-    command: () => [...(IS_PRODUCTION ? TUNNEL : []), GO_PROGRAM]
+    command: () => [...TUNNEL, GO_PROGRAM]
   },
   {
     name: 'grpc',
@@ -130,6 +138,36 @@ export const CLIENTS: readonly Client[] = [
     `${GRPC_SOURCES}/nodejs/faults.mjs`,
     `${folder}/package.json`
   ]),
+  {
+    ...grpc('rust', folder => [
+      ...['env', `SSL_CERT_FILE=${CLIENTS_CA}`],
+      `${folder}/target/debug/grpc-faults`
+    ]),
+    kinds: ['orderly', 'pop', 'transactional'],
+    isLessCommon: true
+  },
+  {
+    name: 'rust',
+    title: 'rocketmq-client-rust 1.0.0',
+    kinds: without('seeking', 'pop', 'batching'),
+    needsTunnel: true,
+    isLessCommon: true,
+    install: () => run('test/programs/interop/readers/build.sh', ['rust', RUST_BUILD]),
+    command: () => [...TUNNEL, `${RUST_BUILD}/target/debug/remoting-faults`]
+  },
+  {
+    name: 'ali-ons',
+    title: `ali-ons ${ONS_VERSION}`,
+    kinds: ['concurrent'],
+    needsTunnel: true,
+    isLessCommon: true,
+    install: () =>
+      run('npm', ['install', '--prefix', ONS_FOLDER, '--no-audit', `ali-ons@${ONS_VERSION}`]),
+    command: () => [
+      ...TUNNEL,
+      ...[process.execPath, 'test/programs/interop/faults/aliOns.mjs', `${ONS_FOLDER}/package.json`]
+    ]
+  },
   {
     name: 'own',
     title: "LedgerMQ's",

@@ -11,6 +11,7 @@ import { checkCrash } from './crashChecks.ts'
 import { POISON_EVERY, RETRIES_MAX, retire, rollOut, updateGroups } from './ordinaryDay.ts'
 import { checkPermutation, permuteAddresses } from './permutation.ts'
 import { ProxyLink } from './proxyLink.ts'
+import { repeatWithRestart, replaceGroup, skipAndRewind } from './restarts.ts'
 import { scaleOutAndIn } from './scaling.ts'
 
 export interface Fault {
@@ -25,6 +26,8 @@ export interface Fault {
   readonly hasFixedPeers?: true
   /** Whether it cannot run with `--plain`. */
   readonly needsProduction?: true
+  /** Whether it is one of restarts.ts, which have the less common clients and their own table. */
+  readonly restartsClients?: true
   /** Further lines of the brokers' configuration. */
   readonly settings?: readonly string[]
   /** Settings of the consumer groups. */
@@ -49,11 +52,22 @@ export interface Fault {
 const FOLLOWER_MESSAGES = 5
 /** RocketMQ rejects a topic that is ordered by key. */
 const ON_ROCKETMQ: Partial<Fault> = { isRocketMq: true, includes: (_, kind) => kind !== 'keyed' }
+const WITH_RESTARTS: Partial<Fault> = {
+  restartsClients: true,
+  needsProduction: true,
+  includes: ({ name, isLessCommon }) => isLessCommon || name.startsWith('grpc-')
+}
+/** Longer than any client waits for its offsets. */
+const LEADERLESS_MS = 20_000
 const proxyLink = new ProxyLink()
 
 async function isolate({ nodes }: Cluster, node: string, from: readonly string[]): Promise<void> {
   const others = from.filter(other => other !== node)
   await Promise.all(others.flatMap(to => [nodes.links.cut(node, to), nodes.links.cut(to, node)]))
+}
+
+async function isolateAll(cluster: Cluster): Promise<void> {
+  await Promise.all(BROKERS.map((node, at) => isolate(cluster, node, BROKERS.slice(at))))
 }
 
 async function loseMachine(cluster: Cluster, node: string): Promise<void> {
@@ -130,7 +144,7 @@ export const FAULTS: readonly Fault[] = [
     name: 'quorum',
     title: 'no quorum',
     async inject(cluster) {
-      await Promise.all(BROKERS.map((node, at) => isolate(cluster, node, BROKERS.slice(at))))
+      await isolateAll(cluster)
       await pause(5000)
       await cluster.heal()
     }
@@ -241,5 +255,42 @@ export const FAULTS: readonly Fault[] = [
     deliveryMsMax: 90_000,
     includes: (client, kind) => !holdsLeases(client, kind),
     inject: (cluster, _, applications) => loseFollower(cluster, applications)
+  },
+  {
+    name: 'start-kill',
+    title: 'kill with the supervisor',
+    ...WITH_RESTARTS,
+    inject: (cluster, _, applications) =>
+      repeatWithRestart(cluster, applications, async start => {
+        const [leader] = await cluster.members()
+        start()
+        await killAndRestart(cluster, leader)
+        await untilBack(cluster, leader)
+      })
+  },
+  {
+    name: 'start-quorum',
+    title: 'no quorum',
+    ...WITH_RESTARTS,
+    inject: (cluster, _, applications) =>
+      repeatWithRestart(cluster, applications, async start => {
+        await isolateAll(cluster)
+        start()
+        await pause(LEADERLESS_MS)
+        await cluster.heal()
+      })
+  },
+  {
+    name: 'start-reset',
+    title: 'skip and rewind',
+    ...WITH_RESTARTS,
+    inject: (cluster, _, applications) => skipAndRewind(cluster, applications)
+  },
+  {
+    name: 'start-scaling',
+    title: '1 → 2 → 1 groups',
+    ...WITH_RESTARTS,
+    scales: true,
+    inject: (cluster, _, applications) => replaceGroup(cluster, applications)
   }
 ]

@@ -32,9 +32,7 @@ const PULL_TIMEOUT_MS = 33_000
 const namesOf = (all: readonly { name: string }[]): string => all.map(({ name }) => name).join()
 
 const options = new Command('client-faults')
-  .description(
-    'Runs the official clients through faults (root, Linux, cc, JDK 17, Maven, Go, Python).'
-  )
+  .description('Runs clients through faults (root, Linux, cc, JDK 17, Maven, Go, Python, Rust).')
   .option('--only <names>', 'the faults', namesOf(FAULTS))
   .option('--clients <names>', 'the clients', namesOf(CLIENTS))
   .option('--plain', `${PLAIN_HELP}, as RocketMQ always does`)
@@ -73,8 +71,9 @@ function selected<T extends { name: string }>(all: readonly T[], names: string):
   })
 }
 
-function clientsOf({ includes = () => true }: Fault): Client[] {
+function clientsOf({ includes = () => true, restartsClients }: Fault): Client[] {
   return clients
+    .filter(({ isLessCommon }) => restartsClients || !isLessCommon)
     .map(client => ({ ...client, kinds: client.kinds.filter(kind => includes(client, kind)) }))
     .filter(({ kinds }) => kinds.length > 0)
 }
@@ -88,7 +87,8 @@ async function main(): Promise<number> {
   // The runs have no network for downloads.
   if (faults.some(fault => fault.isRocketMq)) await rocketMqClassPath(CONTROLLER_VERSION)
   // Maven's local repository is not safe for concurrent downloads.
-  for (const client of clients) await client.install?.()
+  const used = faults.flatMap(clientsOf).map(({ name }) => name)
+  for (const client of clients) if (used.includes(client.name)) await client.install?.()
   const root = options.directory ?? (await mkdtemp(join(tmpdir(), 'ledgermq-client-faults-')))
   await mkdir(root, { recursive: true })
   buildTools(root)
@@ -130,7 +130,8 @@ async function report(
   const { cells, checks }: Outcome = JSON.parse(
     await readFile(join(root, fault.name, 'result.json'), 'utf8')
   )
-  if (options.record) recordCells(plain ? 'plain' : 'production', fault.name, cells)
+  const setup = fault.restartsClients ? 'restarts' : 'production'
+  if (options.record) recordCells(plain ? 'plain' : setup, fault.name, cells)
   for (const client of clientsOf(fault)) {
     for (const kind of client.kinds) {
       const figures = cells[topicOf(client, kind)]!

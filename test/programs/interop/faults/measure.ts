@@ -104,7 +104,7 @@ export async function measure(
   // They concern the members' own addresses.
   const checks = (options.balancer === undefined && (await fault.check?.(cluster))) || {}
   await cluster.nodes.close()
-  return { cells, checks }
+  return { cells, checks: { ...applications.checks, ...checks } }
 }
 
 async function createTopic(

@@ -9,7 +9,7 @@ import { CLUSTER, FIRST_GROUP, SECOND_GROUP, THIRD_GROUP } from '../../productio
 import { runAsOperator } from '../../production/environment.ts'
 
 /** Longer than the clients' route poll of 30 s. */
-const ROUTES_MS = 35_000
+export const ROUTES_MS = 35_000
 const COMMAND_SECONDS = 600
 
 /** Resolves when only the third group is left. */
@@ -38,7 +38,7 @@ export async function scaleOutAndIn(cluster: Cluster): Promise<void> {
   }
 }
 
-function leaderOf(cluster: Cluster, group: string): Promise<string> {
+export function leaderOf(cluster: Cluster, group: string): Promise<string> {
   return cluster.until(`a leader of ${group}`, async () => {
     const groups = await cluster.admin.nameServers.clusterBrokers(CLUSTER)
     const address = groups.find(({ brokerName }) => brokerName === group)?.addresses.get(0)
@@ -57,7 +57,7 @@ async function killLeader(cluster: Cluster, group: string): Promise<void> {
 }
 
 /** Runs a command of mqadmin until it succeeds, as an operator would after a failover. */
-async function repeat(cluster: Cluster, line: string): Promise<void> {
+export async function repeat(cluster: Cluster, line: string): Promise<void> {
   const loop = `until mqadmin ${line}; do sleep 2; done`
   record(cluster, line)
   await runAsOperator(`timeout ${COMMAND_SECONDS} sh -c '${loop}' >>'${logOf(cluster)}' 2>&1`)

@@ -10,7 +10,8 @@ export const FAILOVER_PAGE = 'docs/operating/failover.md'
 /** The recorded figures, by the name of their section in that page. */
 const FILES = {
   plain: 'test/programs/interop/results/faults.json',
-  production: 'test/programs/interop/results/productionFaults.json'
+  production: 'test/programs/interop/results/productionFaults.json',
+  restarts: 'test/programs/interop/results/restartFaults.json'
 }
 type Setup = keyof typeof FILES
 
@@ -43,7 +44,7 @@ function tableOf(setup: Setup): string {
   const rows = CLIENTS.flatMap(client =>
     client.kinds.map(kind => [
       `${client.title}, ${KINDS[kind]}`,
-      ...faults.map(({ name }) => textOf(all[name]?.[topicOf(client, kind)]))
+      ...faults.map(({ name }) => textOf(all[name]?.[topicOf(client, kind)], setup))
     ])
   )
   const sums = faults.map(({ name }) => {
@@ -55,9 +56,11 @@ function tableOf(setup: Setup): string {
   return table(head, [...measured, ['failed sends', ...sums]])
 }
 
-function textOf(cell: Cell | undefined): string {
+function textOf(cell: Cell | undefined, setup: Setup): string {
   if (cell === undefined) return ''
   const [, , lost, duplicated, pauseMs] = cell
   const seconds = (pauseMs / 1000).toFixed(pauseMs < 9950 ? 1 : 0)
-  return `${lost === 0 ? 0 : `**${lost}**`}/${duplicated}/${seconds}`
+  const counts = `${lost === 0 ? 0 : `**${lost}**`}/${duplicated}`
+  // Those runs stop the consumers on purpose.
+  return setup === 'restarts' ? counts : `${counts}/${seconds}`
 }

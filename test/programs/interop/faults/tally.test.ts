@@ -35,3 +35,11 @@ t.test('a new tag is optional until it is required, and each release has its ord
   t.equal(tally.skipped, 3)
   t.match(tally.figures(0, 5), { sent: 3, lost: 1, reordered: 0 })
 })
+
+t.test('after a rewind, a message is lost unless it arrives again', async t => {
+  const tally = tallyOf('sent 0 1', 'got 0 2', 'sent 1 3', 'got 1 4', 'sent 2 5')
+  t.strictSame(tally.backlog, [2])
+  t.strictSame(tally.requireAgain(), [0, 1, 2])
+  tally.add('got', 0, 6)
+  t.match(tally.figures(0, 10), { lost: 2, duplicated: 0 })
+})

@@ -49,6 +49,18 @@ export class Tally {
     return this.#optional.filter(number => !this.#arrivedMs.has(number)).length
   }
 
+  /** The acknowledged messages that have not arrived, oldest first. */
+  get backlog(): number[] {
+    return [...this.#sentMs.keys()].filter(number => !this.#arrivedMs.has(number))
+  }
+
+  /** Counts all messages as lost until they are completed again, and returns them. */
+  requireAgain(): number[] {
+    this.#completions.clear()
+    this.#arrivedMs.clear()
+    return this.backlog
+  }
+
   /** Counts the messages with the new tag whose sends begin from now on. */
   requireNewTag(): void {
     this.#optionalMax = Math.min(this.#optionalMax, this.#optional.length + IN_FLIGHT_MAX)

@@ -61,7 +61,9 @@ export const LANGUAGES: Readonly<Record<string, Language>> = {
         "After a proxy's restart, a producer gets no transaction checks until it restarts too. Another producer of the topic must be connected within eleven minutes."
     },
     faults: [
-      'It builds only if your `Cargo.toml` also has `time = { version = "0.3", features = ["local-offset"] }`.'
+      'It builds only if your `Cargo.toml` also has `time = { version = "0.3", features = ["local-offset"] }`.',
+      'Its `long_polling_timeout` is also the deadline of the call, so it must exceed 5 s.',
+      'It never renews its routes. The proxy reads added broker groups for it.'
     ]
   }
 }
