@@ -19,7 +19,9 @@ export function getInt32(bytes: Uint8Array, at: number): number {
 }
 
 export function getUint32(bytes: Uint8Array, at: number): number {
-  return getInt32(bytes, at) >>> 0
+  return (
+    ((bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!) >>> 0
+  )
 }
 
 /**
@@ -27,7 +29,8 @@ export function getUint32(bytes: Uint8Array, at: number): number {
  * range.
  */
 export function getInt64(bytes: Uint8Array, at: number): number {
-  return getInt32(bytes, at) * TWO_32 + getUint32(bytes, at + 4)
+  const high = (bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!
+  return high * TWO_32 + getUint32(bytes, at + 4)
 }
 
 export function putInt16(bytes: Uint8Array, at: number, value: number): void {

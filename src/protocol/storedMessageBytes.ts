@@ -61,7 +61,7 @@ export function storeHostAt(sysFlag: number): number {
  * later, the body length 12 bytes later.
  */
 export function reconsumeTimesAt(sysFlag: number): number {
-  return storeHostAt(sysFlag) + storeHostBytes(sysFlag)
+  return BORN_HOST_AT + bornHostBytes(sysFlag) + 8 + storeHostBytes(sysFlag)
 }
 
 export function getTotalSize(bytes: Uint8Array, at: number): number {

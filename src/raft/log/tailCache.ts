@@ -75,7 +75,7 @@ export class TailCache {
     if (position < (this.#entries[this.#head]?.position ?? 0)) return 0
     const count = partitionPoint(
       this.#last - first + 1,
-      at => this.entry(first + at)!.position <= position
+      at => this.#entries[this.#head + at]!.position <= position
     )
     return count === 0 ? 0 : first + count - 1
   }

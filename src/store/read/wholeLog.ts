@@ -6,7 +6,7 @@
 import type { Entry, LogReader } from '../../raft/index.ts'
 import type { LogRanges, PageReader } from '../pages/pageReader.ts'
 import type { StoreTables } from '../tables/tables.ts'
-import { writtenOffAt } from '../values/writtenOff.ts'
+import { writtenOff, writtenOffAt } from '../values/writtenOff.ts'
 import { limited } from './bucketWait.ts'
 import type { PullRequest } from './pull.ts'
 
@@ -103,9 +103,10 @@ export class WholeLog implements MessageLog {
   async read(ranges: LogRanges, options: ReadOptions): Promise<Buffer[]> {
     const { positions, lengths } = ranges
     const { tables } = this.#host
-    const lost = positions.findIndex(
-      (at, i) => lengths[i] === 0 || writtenOffAt(tables, at) !== undefined
-    )
+    const lost =
+      writtenOff(tables).ranges.length === 0
+        ? lengths.indexOf(0)
+        : positions.findIndex((at, i) => lengths[i] === 0 || writtenOffAt(tables, at) !== undefined)
     if (lost > 0)
       return await this.read(
         { positions: positions.slice(0, lost), lengths: lengths.slice(0, lost) },

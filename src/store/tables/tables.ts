@@ -176,8 +176,12 @@ export function createTables(secret = '', isCoreOnly = false): Tables {
       return any
     },
     collect(name, ...args) {
-      const results = (hooks.get(name) ?? findHooks(name)).map(hook => hook(tables, ...args))
-      return results.filter(result => result !== undefined) as never[]
+      const results: never[] = []
+      for (const hook of hooks.get(name) ?? findHooks(name)) {
+        const result = hook(tables, ...args)
+        if (result !== undefined) results.push(result as never)
+      }
+      return results
     }
   }
   const tables = core as Tables

@@ -469,7 +469,10 @@ export class PopReader {
     if (taken.light !== null)
       return this.#mayPropose(taken) ? taken.light.add(queue, known, offset, offsets.length) : null
     const next = result.nextBeginOffset
-    const position = Math.min(...stored.map(message => getPhysicalOffset(message, 0)))
+    // Only a compacted topic's messages can be out of the log's order.
+    const position = this.#broker.store.tables.compacted.has(queue.topic)
+      ? Math.min(...stored.map(message => getPhysicalOffset(message, 0)))
+      : getPhysicalOffset(stored[0]!, 0)
     const command = takeCommand(this.#broker.store, pop, taken, queue, {
       known,
       offset,
