@@ -1,5 +1,5 @@
 #!/bin/sh
-# Measures the raw data of bench/README.md anew, in about 65 minutes. Each peer runs beside our
+# Measures the raw data of bench/README.md anew, in about 75 minutes. Each peer runs beside our
 # cluster only, because an idle JVM takes a third of a core. bench/usage.md lists what they need.
 #
 #   bench/measure.sh [NAME ...]   with the recommended Node.js on the PATH; names select files of bench/results
@@ -34,8 +34,8 @@ run() { node build/bench/run.js --quick --space fresh --no-floor --rates 200,100
 
 for name in $names; do
   case "$name" in
-    zones) run --zones --rows threads --seconds 2 --rounds 5 --peers rocketmq5 ;;
-    zones-async) run --zones --rows threads --seconds 2 --rounds 5 --peers rocketmq --set flushDiskType=ASYNC_FLUSH ;;
+    zones) run --zones --rows threads --seconds 2 --rounds 9 --peers rocketmq5 ;;
+    zones-async) run --zones --rows threads --seconds 2 --rounds 9 --peers rocketmq --set flushDiskType=ASYNC_FLUSH ;;
     rocketmq5) run --peers "$name" --rows services,1k,single,batch,java ;;
     rocketmq5-async) run --peers "$name" --rows services,1k,single ;;
     rocketmq | rocketmq5-tls) run --peers "$name" --rows 1k,java ;;

@@ -34,7 +34,8 @@ export function medianRatio(
   return ratios.some(Number.isNaN) ? Number.NaN : median(ratios)
 }
 
-function ratiosOf(
+/** Returns the ratio of a figure in each round. */
+export function ratiosOf(
   some: readonly Report[],
   others: readonly Report[],
   pick: (report: Report) => number | undefined

@@ -1,7 +1,7 @@
 /** Generates the figures of the benchmarks and the test results, in all pages, from their raw data. */
 import { existsSync, readFileSync } from 'node:fs'
 import type { Report } from '../../bench/loads/window.ts'
-import { median, medianOf, ratio } from '../../bench/report/figures.ts'
+import { median, medianOf, medianRange, ratio, ratiosOf } from '../../bench/report/figures.ts'
 import { kindMedian } from '../../bench/report/kindFigures.ts'
 import type { Saved, SavedBacklog, SavedJobs } from '../../bench/report/results.ts'
 import { type ServiceSeries, serviceMedian } from '../../bench/report/serviceFigures.ts'
@@ -85,8 +85,6 @@ const rateOf = (reports: readonly Report[]): number =>
   medianOf(reports, report => report.messagesPerSecond)
 const memoryOf = (reports: readonly Report[]): number =>
   medianOf(reports, report => report.anonymousMb?.['leader'])
-const ratioOf = (file: string, row: string): string =>
-  rounded(ratio(reportsOf(file, row), reportsOf(file, row, 1)))
 
 /** Returns ours and the peer's series at each rate. */
 function servicePairs(file: string): [ServiceSeries, ServiceSeries][] {
@@ -111,6 +109,14 @@ function latencyTable(file: string): string {
   return table(['messages/s', ...columns], rows)
 }
 
+/** Returns the median ratio of the rates in zones, and its 90 % interval. */
+function zoneRatio(file: string, loadName: string): string {
+  const [ours, peer] = run(file).rows.find(({ load }) => load.name === loadName)!.systems
+  const ratios = ratiosOf(ours!.reports, peer!.reports, report => report.messagesPerSecond)
+  const [middle, low, high] = [median(ratios), ...medianRange(ratios)].map(each => each.toFixed(2))
+  return `${middle} (${low}–${high})`
+}
+
 function zonesTable(file: string): string {
   if (!existsSync(`bench/results/${file}.json`))
     return `Not recorded for this version: ${code(`bench/measure.sh ${file}`)} measures it.`
@@ -128,14 +134,14 @@ function zonesTable(file: string): string {
       load.name,
       whole(rateOf(ours)),
       whole(rateOf(peer)),
-      lost(rounded(times), times < 1),
+      lost(zoneRatio(file, load.name), times < 1),
       rounded(own),
       lost(rounded(other), other < own)
     ]
   })
   const columns = ['senders', 'messages/s', 'RocketMQ', 'ratio', 'p50, ms', 'RocketMQ']
   const rounds = `${options.pairs || options.rounds} alternating rounds of ${options.seconds} s`
-  const source = `Medians of ${rounds}, on commit ${commitOf(file)} with Node.js ${nodeOf(file)}.`
+  const source = `Medians of ${rounds}, with the ratio's 90 % interval, on commit ${commitOf(file)} with Node.js ${nodeOf(file)}.`
   return `${table(columns, lines)}\n\n${source}`
 }
 
@@ -315,7 +321,13 @@ const FIGURES: Readonly<Record<string, () => string>> = {
   securedNode: () => nodeOf('rocketmq5-tls'),
   cpuVendor: () => /× (\w+)/.exec(run('rocketmq5').machine)![1]!,
   cpuFamily: () => /× \S+ (\w+)/.exec(run('rocketmq5').machine)![1]!,
-  javaRatio: () => ratioOf('rocketmq5-tls', 'java'),
+  pairs: () => `${Math.min(run('zones').options.rounds, run('zones-async').options.rounds)}`,
+  dledger1: () => zoneRatio('zones-async', '1 thread'),
+  dledger4: () => zoneRatio('zones-async', '4 threads'),
+  dledger64: () => zoneRatio('zones-async', '64 threads'),
+  controller1: () => zoneRatio('zones', '1 thread'),
+  controller4: () => zoneRatio('zones', '4 threads'),
+  controller64: () => zoneRatio('zones', '64 threads'),
   javaMemory: () => whole(memoryOf(reportsOf('rocketmq5-tls', 'java'))),
   javaPeerMemory: () => whole(memoryOf(reportsOf('rocketmq5-tls', 'java', 1))),
   rate: () => whole(rateOf(reportsOf('rocketmq5', '1k'))),
@@ -331,12 +343,14 @@ const FIGURES: Readonly<Record<string, () => string>> = {
 /** The pages with figures, and the phrases of their text that contain one. */
 const PHRASES: Readonly<Record<string, readonly string[]>> = {
   'README.md': [
-    'sends {javaRatio} times as many messages as with RocketMQ 5.5.1',
-    'uses {javaMemory} MiB under that load, where RocketMQ uses {javaPeerMemory} MiB'
+    'neither waits for fsync | {dledger1} | {dledger4} | {dledger64} |',
+    'both with fsync | {controller1} | {controller4} | {controller64} |',
+    'medians of {pairs} alternating pairs'
   ],
   'README.zh-CN.md': [
-    '是 RocketMQ 5.5.1 的 {javaRatio} 倍',
-    'Leader 占用 {javaMemory} MiB，RocketMQ 占用 {javaPeerMemory} MiB'
+    '都不等待刷盘 | {dledger1} | {dledger4} | {dledger64} |',
+    '都同步刷盘 | {controller1} | {controller4} | {controller64} |',
+    '交替测量 {pairs} 对'
   ],
   'bench/README.md': [
     'commit {commit} with Node.js {node} ',
@@ -363,7 +377,9 @@ function pageOf(path: string, phrases: readonly string[]): string {
   let text = generatedPage(path, name => TABLES[name]!())
   for (const phrase of phrases) {
     const escaped = phrase.replace(/[.()[\]|]/g, '\\$&')
-    const pattern = new RegExp(escaped.replace(/\{\w+\}/g, '[\\w.]+(?: \\d{3})*'))
+    const pattern = new RegExp(
+      escaped.replace(/\{\w+\}/g, '[\\w.]+(?: \\d{3})*(?: \\([\\d.–]+\\))?')
+    )
     if (!pattern.test(text)) throw new Error(`${path} lacks the phrase "${phrase}"`)
     text = text.replace(pattern, () => phrase.replace(/\{(\w+)\}/g, (_, name) => FIGURES[name]!()))
   }
