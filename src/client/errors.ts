@@ -97,7 +97,12 @@ export function rejectionError(
     text.startsWith('timer message illegal, the delay time') && !text.includes('timerMaxDelaySec')
       ? `. The brokers' timerMaxDelaySec sets the limit`
       : ''
-  return new ClientError('REFUSED', text + hint, { responseCode, address })
+  return refusal(address, responseCode, text + hint)
+}
+
+/** Returns REFUSED with exactly this text. */
+export function refusal(address: string, responseCode: number, text: string): ClientError {
+  return new ClientError('REFUSED', text, { responseCode, address })
 }
 
 /** Throws if there are errors: the only one, or one like the first with the messages of all. */

@@ -1,19 +1,13 @@
 import { parseFileVersions, RequestCode } from '../../protocol/index.ts'
 import { readBody } from '../cluster/bodies.ts'
-import type { Requester } from '../cluster/requester.ts'
+import { AdminPart } from './adminPart.ts'
 import type * as Responses from './adminResponses.ts'
 
 /**
  * Manages the accounts of brokers with `aclEnable=true`. A change on any member of a group is
  * replicated to all of them.
  */
-export class AccessAdmin {
-  readonly #instance: Requester
-
-  constructor(instance: Requester) {
-    this.#instance = instance
-  }
-
+export class AccessAdmin extends AdminPart {
   /**
    * UPDATE_AND_CREATE_ACL_CONFIG (50).
    * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
@@ -21,7 +15,7 @@ export class AccessAdmin {
    */
   async putAccount(broker: string, account: Responses.AccessAccount): Promise<void> {
     const { topicPerms, groupPerms, admin = false, ...fields } = account
-    await this.#instance.caller.request(broker, RequestCode.UPDATE_AND_CREATE_ACL_CONFIG, {
+    await this.caller.request(broker, RequestCode.UPDATE_AND_CREATE_ACL_CONFIG, {
       ...fields,
       admin,
       topicPerms: topicPerms?.join(),
@@ -35,7 +29,7 @@ export class AccessAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   async deleteAccount(broker: string, accessKey: string): Promise<void> {
-    await this.#instance.caller.request(broker, RequestCode.DELETE_ACL_CONFIG, { accessKey })
+    await this.caller.request(broker, RequestCode.DELETE_ACL_CONFIG, { accessKey })
   }
 
   /**
@@ -49,7 +43,7 @@ export class AccessAdmin {
     addresses: readonly string[],
     file?: string
   ): Promise<void> {
-    await this.#instance.caller.request(broker, RequestCode.UPDATE_GLOBAL_WHITE_ADDRS_CONFIG, {
+    await this.caller.request(broker, RequestCode.UPDATE_GLOBAL_WHITE_ADDRS_CONFIG, {
       globalWhiteAddrs: addresses.join(),
       aclFileFullPath: file
     })
@@ -62,7 +56,7 @@ export class AccessAdmin {
    */
   async versions(broker: string): Promise<Responses.AccessVersions> {
     const code = RequestCode.GET_BROKER_CLUSTER_ACL_INFO
-    const response = await this.#instance.caller.request(broker, code)
+    const response = await this.caller.request(broker, code)
     const { allAclFileVersion: text } = response.header
     return {
       clusterName: response.header.clusterName,

@@ -5,20 +5,14 @@ import {
   RequestCode,
   type ResponseBodyOf
 } from '../../protocol/index.ts'
-import type { Requester } from '../cluster/requester.ts'
+import { AdminPart } from './adminPart.ts'
 import type * as Responses from './adminResponses.ts'
 
 /**
  * Manages the users and policies of brokers with `authenticationEnabled=true`. A change on any
  * member of a group is replicated to all of them.
  */
-export class AuthAdmin {
-  readonly #instance: Requester
-
-  constructor(instance: Requester) {
-    this.#instance = instance
-  }
-
+export class AuthAdmin extends AdminPart {
   /**
    * AUTH_CREATE_USER (3001).
    * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
@@ -161,7 +155,7 @@ export class AuthAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   async secretsStatus(broker: string, username?: string): Promise<Responses.SecretsStatus> {
-    return await this.#instance.caller.query(broker, RequestCode.GET_SECRETS_STATUS, { username })
+    return await this.caller.query(broker, RequestCode.GET_SECRETS_STATUS, { username })
   }
 
   async #change<C extends RequestCode, F extends FieldsOf<C>>(
@@ -170,7 +164,7 @@ export class AuthAdmin {
     fields: Checked<C, F>,
     body: BodyOf<C> | null = null
   ): Promise<void> {
-    await this.#instance.caller.request<C, F>(broker, code, fields, { body })
+    await this.caller.request<C, F>(broker, code, fields, { body })
   }
 
   async #query<C extends RequestCode, F extends FieldsOf<C>>(
@@ -178,7 +172,7 @@ export class AuthAdmin {
     code: C,
     fields: Checked<C, F>
   ): Promise<ResponseBodyOf<C> | null> {
-    const response = await this.#instance.caller.request<C, F>(broker, code, fields)
+    const response = await this.caller.request<C, F>(broker, code, fields)
     return response.body?.length ? response.decodeBody() : null
   }
 }

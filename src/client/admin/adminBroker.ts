@@ -5,24 +5,18 @@ import {
   ResponseCode,
   SetMessageRequestModeRequestBody
 } from '../../protocol/index.ts'
-import type { Requester } from '../cluster/requester.ts'
 import { isRejection } from '../errors.ts'
+import { AdminPart } from './adminPart.ts'
 import type * as Responses from './adminResponses.ts'
 
 /** Options for slow requests, such as starting a broker, which replays its log. */
 const SLOW_CALL = { timeoutMs: 120_000 }
 
 /** Requests to individual brokers. */
-export class BrokerAdmin {
-  readonly #instance: Requester
-
-  constructor(instance: Requester) {
-    this.#instance = instance
-  }
-
+export class BrokerAdmin extends AdminPart {
   /** @internal Closes the connection to an address, so that the next request opens a new one. */
   disconnect(broker: string): void {
-    this.#instance.caller.remoting.disconnect(broker, 'a new connection was requested')
+    this.caller.remoting.disconnect(broker, 'a new connection was requested')
   }
 
   /**
@@ -33,7 +27,7 @@ export class BrokerAdmin {
    */
   async setRequestMode(broker: string, mode: Responses.MessageRequestMode): Promise<void> {
     const body = SetMessageRequestModeRequestBody.encode(mode)
-    await this.#instance.caller.request(broker, RequestCode.SET_MESSAGE_REQUEST_MODE, {}, { body })
+    await this.caller.request(broker, RequestCode.SET_MESSAGE_REQUEST_MODE, {}, { body })
   }
 
   /**
@@ -43,7 +37,7 @@ export class BrokerAdmin {
    */
   async clearSkippedMessages(broker: string, consumerGroup: string): Promise<number> {
     const code = RequestCode.CLEAR_SKIPPED_MESSAGES
-    return (await this.#instance.caller.request(broker, code, { consumerGroup })).header.topics
+    return (await this.caller.request(broker, code, { consumerGroup })).header.topics
   }
 
   /**
@@ -53,11 +47,7 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   async runtimeInfo(broker: string): Promise<ReadonlyMap<string, string>> {
-    const response = await this.#instance.caller.request(
-      broker,
-      RequestCode.GET_BROKER_RUNTIME_INFO
-    )
-    return response.decodeBody().table
+    return (await this.caller.query(broker, RequestCode.GET_BROKER_RUNTIME_INFO)).table
   }
 
   /**
@@ -66,7 +56,7 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   async config(broker: string): Promise<ReadonlyMap<string, string>> {
-    return await this.#instance.caller.query(broker, RequestCode.GET_BROKER_CONFIG)
+    return await this.caller.query(broker, RequestCode.GET_BROKER_CONFIG)
   }
 
   /**
@@ -78,24 +68,19 @@ export class BrokerAdmin {
   async updateConfig(broker: string, key: string, value: string): Promise<string | null> {
     const body = Buffer.from(configText([[key, value]]), 'utf8')
     const code = RequestCode.UPDATE_BROKER_CONFIG
-    const { remark } = await this.#instance.caller.request(broker, code, {}, { body })
+    const { remark } = await this.caller.request(broker, code, {}, { body })
     return remark === null || remark === '' ? null : remark
   }
 
   /** @internal Sets a key for all present and future brokers; null: no longer for future ones. */
   async updateClusterSetting(broker: string, key: string, value: string | null): Promise<void> {
     const body = Buffer.from(configText(value === null ? [] : [[key, value]]), 'utf8')
-    await this.#instance.caller.request(
-      broker,
-      RequestCode.UPDATE_CLUSTER_SETTING,
-      { key },
-      { body }
-    )
+    await this.caller.request(broker, RequestCode.UPDATE_CLUSTER_SETTING, { key }, { body })
   }
 
   /** @internal Lets a group compare its cluster metadata with the other groups now. */
   async syncMetadata(broker: string): Promise<ClusterMetadataStatus> {
-    return await this.#instance.caller.query(broker, RequestCode.SYNC_CLUSTER_METADATA)
+    return await this.caller.query(broker, RequestCode.SYNC_CLUSTER_METADATA)
   }
 
   /**
@@ -109,7 +94,7 @@ export class BrokerAdmin {
     statsKey: string
   ): Promise<Responses.BrokerStatsData | null> {
     try {
-      return await this.#instance.caller.query(broker, RequestCode.VIEW_BROKER_STATS_DATA, {
+      return await this.caller.query(broker, RequestCode.VIEW_BROKER_STATS_DATA, {
         statsName,
         statsKey
       })
@@ -130,7 +115,7 @@ export class BrokerAdmin {
     timeoutMs: number
   ): Promise<Responses.ConsumeStatsList> {
     const code = RequestCode.GET_BROKER_CONSUME_STATS
-    return await this.#instance.caller.query(broker, code, { isOrder }, { timeoutMs })
+    return await this.caller.query(broker, code, { isOrder }, { timeoutMs })
   }
 
   /**
@@ -142,7 +127,7 @@ export class BrokerAdmin {
   async consumeSums(broker: string, timeoutMs: number): Promise<Responses.ConsumeStatsList> {
     const code = RequestCode.GET_BROKER_CONSUME_STATS
     const fields = { isOrder: false, sums: true }
-    return await this.#instance.caller.query(broker, code, fields, { timeoutMs })
+    return await this.caller.query(broker, code, fields, { timeoutMs })
   }
 
   /**
@@ -151,7 +136,7 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   async producers(broker: string): Promise<ReadonlyMap<string, readonly Responses.ProducerInfo[]>> {
-    return (await this.#instance.caller.query(broker, RequestCode.GET_ALL_PRODUCER_INFO)).data
+    return (await this.caller.query(broker, RequestCode.GET_ALL_PRODUCER_INFO)).data
   }
 
   /**
@@ -160,7 +145,7 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   async haStatus(broker: string): Promise<Responses.HARuntimeInfo> {
-    return await this.#instance.caller.query(broker, RequestCode.GET_BROKER_HA_STATUS)
+    return await this.caller.query(broker, RequestCode.GET_BROKER_HA_STATUS)
   }
 
   /**
@@ -169,7 +154,7 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   async epochCache(broker: string): Promise<Responses.EpochEntryCache> {
-    return await this.#instance.caller.query(broker, RequestCode.GET_BROKER_EPOCH_CACHE)
+    return await this.caller.query(broker, RequestCode.GET_BROKER_EPOCH_CACHE)
   }
 
   /**
@@ -178,7 +163,7 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   async raftStatus(broker: string): Promise<Responses.RaftStatus> {
-    return await this.#instance.caller.query(broker, RequestCode.RAFT_STATUS)
+    return await this.caller.query(broker, RequestCode.RAFT_STATUS)
   }
 
   /**
@@ -194,7 +179,7 @@ export class BrokerAdmin {
   ): Promise<Responses.RaftResponse> {
     const { op, id, raftAddr, priority } = change
     const fields = { op, id, raftAddr, priority }
-    return this.#instance.caller.query(broker, RequestCode.RAFT_CHANGE_MEMBER, fields)
+    return this.caller.query(broker, RequestCode.RAFT_CHANGE_MEMBER, fields)
   }
 
   /**
@@ -203,7 +188,7 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   raftTransferLeader(broker: string, id: string): Promise<Responses.RaftResponse> {
-    return this.#instance.caller.query(broker, RequestCode.RAFT_TRANSFER_LEADER, { id }, SLOW_CALL)
+    return this.caller.query(broker, RequestCode.RAFT_TRANSFER_LEADER, { id }, SLOW_CALL)
   }
 
   /**
@@ -213,7 +198,7 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   upgradeFeatureLevel(broker: string, level?: number): Promise<Responses.RaftResponse> {
-    return this.#instance.caller.query(broker, RequestCode.UPGRADE_FEATURE_LEVEL, { level })
+    return this.caller.query(broker, RequestCode.UPGRADE_FEATURE_LEVEL, { level })
   }
 
   /**
@@ -222,7 +207,7 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   raftForceRecover(broker: string, ids: readonly string[]): Promise<Responses.RaftResponse> {
-    return this.#instance.caller.query(broker, RequestCode.RAFT_FORCE_RECOVER, { ids: ids.join() })
+    return this.caller.query(broker, RequestCode.RAFT_FORCE_RECOVER, { ids: ids.join() })
   }
 
   /**
@@ -233,12 +218,7 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   async makeBackup(broker: string): Promise<{ manifest: Buffer; timeMs: number }> {
-    const response = await this.#instance.caller.request(
-      broker,
-      RequestCode.RAFT_MAKE_BACKUP,
-      {},
-      SLOW_CALL
-    )
+    const response = await this.caller.request(broker, RequestCode.RAFT_MAKE_BACKUP, {}, SLOW_CALL)
     const timeMs = Number(response.header.storeTime)
     return { manifest: response.body ?? Buffer.alloc(0), timeMs }
   }
@@ -252,7 +232,7 @@ export class BrokerAdmin {
    */
   async backupDone(broker: string, timeMs: number): Promise<void> {
     const fields = { storeTime: Math.floor(timeMs) }
-    await this.#instance.caller.request(broker, RequestCode.RAFT_BACKUP_DONE, fields)
+    await this.caller.request(broker, RequestCode.RAFT_BACKUP_DONE, fields)
   }
 
   /**
@@ -266,7 +246,7 @@ export class BrokerAdmin {
     file: { snapshotId: string; name: string; offset: number; length: number }
   ): Promise<Buffer> {
     const code = RequestCode.RAFT_READ_BACKUP
-    const response = await this.#instance.caller.request(broker, code, file, SLOW_CALL)
+    const response = await this.caller.request(broker, code, file, SLOW_CALL)
     return response.body ?? Buffer.alloc(0)
   }
 
@@ -277,7 +257,7 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   raftTakeOver(broker: string): Promise<Responses.RaftResponse> {
-    return this.#instance.caller.query(broker, RequestCode.RAFT_TAKE_OVER, {})
+    return this.caller.query(broker, RequestCode.RAFT_TAKE_OVER, {})
   }
 
   /**
@@ -286,7 +266,7 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   async cleanExpiredConsumeQueues(broker: string): Promise<void> {
-    await this.#instance.caller.request(broker, RequestCode.CLEAN_EXPIRED_CONSUMEQUEUE)
+    await this.caller.request(broker, RequestCode.CLEAN_EXPIRED_CONSUMEQUEUE)
   }
 
   /**
@@ -295,7 +275,7 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   async cleanUnusedTopics(broker: string): Promise<void> {
-    await this.#instance.caller.request(broker, RequestCode.CLEAN_UNUSED_TOPIC)
+    await this.caller.request(broker, RequestCode.CLEAN_UNUSED_TOPIC)
   }
 
   /**
@@ -304,7 +284,7 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   async deleteExpiredCommitLog(broker: string): Promise<void> {
-    await this.#instance.caller.request(broker, RequestCode.DELETE_EXPIRED_COMMITLOG)
+    await this.caller.request(broker, RequestCode.DELETE_EXPIRED_COMMITLOG)
   }
 
   /**
@@ -315,12 +295,7 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   async addToContainer(container: string, configPath: string): Promise<void> {
-    await this.#instance.caller.request(
-      container,
-      RequestCode.ADD_BROKER,
-      { configPath },
-      SLOW_CALL
-    )
+    await this.caller.request(container, RequestCode.ADD_BROKER, { configPath }, SLOW_CALL)
   }
 
   /**
@@ -333,11 +308,6 @@ export class BrokerAdmin {
     container: string,
     broker: { brokerClusterName: string; brokerName: string; brokerId: number }
   ): Promise<void> {
-    await this.#instance.caller.request(
-      container,
-      RequestCode.REMOVE_BROKER,
-      { ...broker },
-      SLOW_CALL
-    )
+    await this.caller.request(container, RequestCode.REMOVE_BROKER, { ...broker }, SLOW_CALL)
   }
 }

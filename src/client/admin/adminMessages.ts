@@ -8,9 +8,8 @@ import {
 } from '../../protocol/index.ts'
 import { isFailoverError } from '../cluster/failoverRetries.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
-import type { Requester } from '../cluster/requester.ts'
 import { anyAddress, type BrokerData, type TopicRoute } from '../cluster/route.ts'
-import { asError, badArgument, ClientError } from '../errors.ts'
+import { asError, badArgument, ClientError, refusal } from '../errors.ts'
 import { type ReceivedMessage, readMessages } from '../message/received.ts'
 import { tagSubscription } from '../message/subscription.ts'
 import { offsetByTime, queryBoundaryOffset, queueFields } from '../read/offsets.ts'
@@ -18,6 +17,7 @@ import { type PullResult, pull } from '../read/pull.ts'
 import { getReports } from '../read/reports.ts'
 import { type MessageTrace, readTraces } from '../trace/traceRecords.ts'
 import { NameServerAdmin } from './adminNameServer.ts'
+import { AdminPart } from './adminPart.ts'
 import type { HandlerReport } from './adminResponses.ts'
 
 /** Queries by key may have to read a lot of data. */
@@ -49,13 +49,7 @@ export interface KeyQuery {
 }
 
 /** Finds and reads messages. */
-export class MessageAdmin {
-  readonly #instance: Requester
-
-  constructor(instance: Requester) {
-    this.#instance = instance
-  }
-
+export class MessageAdmin extends AdminPart {
   /**
    * Returns the message with an offset message id. The id identifies the broker that first stored
    * it. If that broker is unreachable, the leaders are queried, because all members of a group have
@@ -98,7 +92,7 @@ export class MessageAdmin {
    *   rejects the request.
    */
   async keeper({ queue, storeHost }: ReceivedMessage): Promise<BrokerData | undefined> {
-    const { brokers } = await new NameServerAdmin(this.#instance).clusters()
+    const { brokers } = await new NameServerAdmin(this.instance).clusters()
     const storesIt = ({ brokerName, addresses }: BrokerData): boolean =>
       queue.brokerName === ''
         ? [...addresses.values()].includes(storeHost)
@@ -107,7 +101,7 @@ export class MessageAdmin {
   }
 
   async #viewElsewhere(host: Host, physicalOffset: number): Promise<ReceivedMessage | null> {
-    const { brokers } = await new NameServerAdmin(this.#instance).clusters()
+    const { brokers } = await new NameServerAdmin(this.instance).clusters()
     for (const broker of brokers.values()) {
       const address = anyAddress(broker)
       const message =
@@ -124,7 +118,7 @@ export class MessageAdmin {
 
   /** VIEW_MESSAGE_BY_ID (33). */
   async #view(address: string, physicalOffset: number, brokerName = ''): Promise<ReceivedMessage> {
-    const response = await this.#instance.caller.request(
+    const response = await this.caller.request(
       address,
       RequestCode.VIEW_MESSAGE_BY_ID,
       { offset: physicalOffset },
@@ -181,8 +175,8 @@ export class MessageAdmin {
    *   reports; `NO_NAME_SERVER`, `NO_LEADER`, `CONNECTION` or `TIMEOUT`.
    */
   async reports(topic: string, messageId: string): Promise<HandlerReport[]> {
-    await this.#instance.routes.refresh(topic)
-    return getReports(this.#instance, topic, messageId)
+    await this.instance.routes.refresh(topic)
+    return getReports(this.instance, topic, messageId)
   }
 
   /**
@@ -203,7 +197,7 @@ export class MessageAdmin {
       skipCancelled?: boolean
     } = {}
   ): Promise<PullResult> {
-    return pull(this.#instance, {
+    return pull(this.instance, {
       group: TOOLS_GROUP,
       queue,
       offset,
@@ -211,7 +205,7 @@ export class MessageAdmin {
       subscription: tagSubscription(
         queue.topic,
         options.expression ?? '*',
-        Math.round(this.#instance.platform.clock.wallMs())
+        Math.round(this.instance.platform.clock.wallMs())
       ),
       suspendMs: options.waitMs ?? 0,
       skipCancelled: options.skipCancelled ?? false
@@ -225,7 +219,7 @@ export class MessageAdmin {
    *   respond.
    */
   minOffset(queue: MessageQueue): Promise<number> {
-    return queryBoundaryOffset(this.#instance, RequestCode.GET_MIN_OFFSET, queue)
+    return queryBoundaryOffset(this.instance, RequestCode.GET_MIN_OFFSET, queue)
   }
 
   /**
@@ -236,7 +230,7 @@ export class MessageAdmin {
    *   respond.
    */
   maxOffset(queue: MessageQueue): Promise<number> {
-    return queryBoundaryOffset(this.#instance, RequestCode.GET_MAX_OFFSET, queue)
+    return queryBoundaryOffset(this.instance, RequestCode.GET_MAX_OFFSET, queue)
   }
 
   /**
@@ -246,7 +240,7 @@ export class MessageAdmin {
    *   respond.
    */
   offsetByTime(queue: MessageQueue, timestampMs: number): Promise<number> {
-    return offsetByTime(this.#instance, queue, timestampMs)
+    return offsetByTime(this.instance, queue, timestampMs)
   }
 
   /**
@@ -256,9 +250,9 @@ export class MessageAdmin {
    *   respond.
    */
   async earliestStoreTime(queue: MessageQueue): Promise<number> {
-    const address = await this.#instance.leaderOf(queue)
+    const address = await this.instance.leaderOf(queue)
     const code = RequestCode.GET_EARLIEST_MSG_STORETIME
-    const response = await this.#instance.caller.request(address, code, queueFields(queue))
+    const response = await this.caller.request(address, code, queueFields(queue))
     return response.header.timestamp
   }
 
@@ -267,7 +261,7 @@ export class MessageAdmin {
     const queries = route.brokers.map(async broker => {
       const address = anyAddress(broker)
       if (address === null) return []
-      const response = await this.#instance.caller.call(
+      const response = await this.caller.call(
         address,
         RequestCode.QUERY_MESSAGE,
         {
@@ -282,14 +276,12 @@ export class MessageAdmin {
         { timeoutMs: QUERY_TIMEOUT_MS }
       )
       if (response.code === ResponseCode.QUERY_NOT_FOUND) return []
-      const rejection = (reason: string, responseCode: number): ClientError =>
-        new ClientError('REFUSED', reason, { responseCode, address })
       if (response.code !== ResponseCode.SUCCESS)
-        throw rejection(response.remark ?? `code ${response.code}`, response.code)
+        throw refusal(address, response.code, response.remark ?? `code ${response.code}`)
       // Only an incomplete result has a remark.
       if (response.remark) {
         if (query.onIncomplete === undefined)
-          throw rejection(response.remark, ResponseCode.SYSTEM_ERROR)
+          throw refusal(address, ResponseCode.SYSTEM_ERROR, response.remark)
         query.onIncomplete(response.remark)
       }
       return readMessages(response.body, broker.brokerName)
@@ -312,7 +304,7 @@ export class MessageAdmin {
    *   `NO_NAME_SERVER` if no name server is reachable.
    */
   async route(topic: string): Promise<TopicRoute> {
-    const route = await this.#instance.routes.refresh(topic)
+    const route = await this.instance.routes.refresh(topic)
     if (route !== null) return route
     throw new ClientError('NO_ROUTE', `no route exists for the topic ${topic}`, {
       responseCode: ResponseCode.TOPIC_NOT_EXIST

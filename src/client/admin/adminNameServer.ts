@@ -1,8 +1,8 @@
 import { RequestCode, ResponseCode } from '../../protocol/index.ts'
 import { brokerDataOf, readTopicRoute } from '../cluster/bodies.ts'
-import type { Requester } from '../cluster/requester.ts'
 import type { BrokerData, TopicRoute } from '../cluster/route.ts'
-import { ClientError } from '../errors.ts'
+import { ClientError, refusal } from '../errors.ts'
+import { AdminPart } from './adminPart.ts'
 import { groupsIn, type Membership, readMembership } from './membership.ts'
 
 /** Clusters and broker groups that a name server knows. */
@@ -13,16 +13,10 @@ export interface Clusters {
 }
 
 /** Requests to name servers: reads go to one of them, changes to all. */
-export class NameServerAdmin {
-  readonly #instance: Requester
-
-  constructor(instance: Requester) {
-    this.#instance = instance
-  }
-
+export class NameServerAdmin extends AdminPart {
   /** `host:port` of each configured name server. */
   get addresses(): readonly string[] {
-    return this.#instance.nameServers.addresses
+    return this.instance.nameServers.addresses
   }
 
   /**
@@ -31,7 +25,7 @@ export class NameServerAdmin {
    *   rejects the request.
    */
   async route(topic: string): Promise<TopicRoute> {
-    const { address, command } = await this.#instance.nameServers.request(
+    const { address, command } = await this.instance.nameServers.request(
       RequestCode.GET_ROUTEINFO_BY_TOPIC,
       { topic, acceptStandardJsonOnly: true }
     )
@@ -44,7 +38,7 @@ export class NameServerAdmin {
    *   `TIMEOUT` if the specified one is not; `REFUSED` if it rejects the request.
    */
   async clusters(nameServer: string | null = null): Promise<Clusters> {
-    const { nameServers, caller } = this.#instance
+    const { nameServers, caller } = this.instance
     const code = RequestCode.GET_BROKER_CLUSTER_INFO
     const info =
       nameServer === null
@@ -77,8 +71,8 @@ export class NameServerAdmin {
    * @internal
    */
   async membership(from?: readonly string[]): Promise<Membership> {
-    const all = await readMembership(this.#instance, from)
-    const served = all.clusters.size === 0 ? null : await this.#instance.nameServers.cluster()
+    const all = await readMembership(this.instance, from)
+    const served = all.clusters.size === 0 ? null : await this.instance.nameServers.cluster()
     if (served === null) return all
     return {
       clusters: new Map([...all.clusters].filter(([name]) => name === served)),
@@ -94,7 +88,7 @@ export class NameServerAdmin {
    */
   async topics(): Promise<readonly string[]> {
     const code = RequestCode.GET_ALL_TOPIC_LIST_FROM_NAMESERVER
-    return (await this.#instance.nameServers.request(code)).command.decodeBody().topicList
+    return (await this.instance.nameServers.request(code)).command.decodeBody().topicList
   }
 
   /**
@@ -104,7 +98,7 @@ export class NameServerAdmin {
    */
   async topicsOfCluster(cluster: string): Promise<readonly string[]> {
     const code = RequestCode.GET_TOPICS_BY_CLUSTER
-    const { command } = await this.#instance.nameServers.request(code, { cluster })
+    const { command } = await this.instance.nameServers.request(code, { cluster })
     return command.decodeBody().topicList
   }
 
@@ -114,16 +108,11 @@ export class NameServerAdmin {
    *   rejects the request.
    */
   async kv(namespace: string, key: string): Promise<string | null> {
-    const { nameServers } = this.#instance
-    const response = await nameServers.call(RequestCode.GET_KV_CONFIG, { namespace, key })
-    if (response.command.code === ResponseCode.QUERY_NOT_FOUND) return null
-    if (response.command.code !== ResponseCode.SUCCESS) {
-      throw new ClientError('REFUSED', response.command.remark ?? 'the entry cannot be read', {
-        responseCode: response.command.code,
-        address: response.address
-      })
-    }
-    return response.command.header.value ?? null
+    const code = RequestCode.GET_KV_CONFIG
+    const { address, command } = await this.instance.nameServers.call(code, { namespace, key })
+    if (command.code === ResponseCode.QUERY_NOT_FOUND) return null
+    if (command.code === ResponseCode.SUCCESS) return command.header.value ?? null
+    throw refusal(address, command.code, command.remark ?? 'the entry cannot be read')
   }
 
   /**
@@ -132,7 +121,7 @@ export class NameServerAdmin {
    *   rejects the request.
    */
   async kvList(namespace: string): Promise<ReadonlyMap<string, string>> {
-    const { nameServers } = this.#instance
+    const { nameServers } = this.instance
     const response = await nameServers.request(RequestCode.GET_KVLIST_BY_NAMESPACE, { namespace })
     return response.command.decodeBody().table
   }
@@ -143,7 +132,7 @@ export class NameServerAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   async putKv(namespace: string, key: string, value: string): Promise<void> {
-    const { nameServers } = this.#instance
+    const { nameServers } = this.instance
     await nameServers.requestEach(RequestCode.PUT_KV_CONFIG, { namespace, key, value })
   }
 
@@ -153,7 +142,7 @@ export class NameServerAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   async deleteKv(namespace: string, key: string): Promise<void> {
-    await this.#instance.nameServers.requestEach(RequestCode.DELETE_KV_CONFIG, { namespace, key })
+    await this.instance.nameServers.requestEach(RequestCode.DELETE_KV_CONFIG, { namespace, key })
   }
 
   /**
@@ -163,7 +152,7 @@ export class NameServerAdmin {
    */
   async wipeWritePerm(nameServer: string, brokerName: string): Promise<number> {
     const code = RequestCode.WIPE_WRITE_PERM_OF_BROKER
-    const { header } = await this.#instance.caller.request(nameServer, code, { brokerName })
+    const { header } = await this.caller.request(nameServer, code, { brokerName })
     return header.wipeTopicCount
   }
 
@@ -174,7 +163,7 @@ export class NameServerAdmin {
    */
   async addWritePerm(nameServer: string, brokerName: string): Promise<number> {
     const code = RequestCode.ADD_WRITE_PERM_OF_BROKER
-    const { header } = await this.#instance.caller.request(nameServer, code, { brokerName })
+    const { header } = await this.caller.request(nameServer, code, { brokerName })
     return header.addTopicCount
   }
 
@@ -184,7 +173,7 @@ export class NameServerAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   async deleteTopic(topic: string, clusterName: string): Promise<void> {
-    const { nameServers } = this.#instance
+    const { nameServers } = this.instance
     await nameServers.requestEach(RequestCode.DELETE_TOPIC_IN_NAMESRV, { topic, clusterName })
   }
 
@@ -194,7 +183,7 @@ export class NameServerAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   async config(nameServer: string): Promise<ReadonlyMap<string, string>> {
-    return await this.#instance.caller.query(nameServer, RequestCode.GET_NAMESRV_CONFIG)
+    return await this.caller.query(nameServer, RequestCode.GET_NAMESRV_CONFIG)
   }
 
   /**
@@ -206,7 +195,7 @@ export class NameServerAdmin {
   async updateConfig(key: string, value: string): Promise<string | null> {
     const body = Buffer.from(`${key}=${value}\n`, 'utf8')
     const code = RequestCode.UPDATE_NAMESRV_CONFIG
-    const responses = await this.#instance.nameServers.requestEach(code, {}, { body })
+    const responses = await this.instance.nameServers.requestEach(code, {}, { body })
     return responses.map(({ command }) => command.remark).find(remark => remark) ?? null
   }
 }

@@ -1,20 +1,14 @@
 import { RequestCode } from '../../protocol/index.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
-import type { Requester } from '../cluster/requester.ts'
 import { queryOffset, queueFields } from '../read/offsets.ts'
+import { AdminPart } from './adminPart.ts'
 import type * as Responses from './adminResponses.ts'
 
 /** These requests scan all queues of a group, or call a client. */
-const SLOW_CALL_TIMEOUT_MS = 15_000
+const SLOW_CALL = { timeoutMs: 15_000 }
 
 /** Reads and changes the progress of consumer groups. */
-export class OffsetAdmin {
-  readonly #instance: Requester
-
-  constructor(instance: Requester) {
-    this.#instance = instance
-  }
-
+export class OffsetAdmin extends AdminPart {
   /**
    * GET_CONSUME_STATS (208) for one topic, or for all topics in which the group has offsets.
    * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
@@ -25,11 +19,11 @@ export class OffsetAdmin {
     consumerGroup: string,
     topic: string | null = null
   ): Promise<Responses.ConsumeStats> {
-    return await this.#instance.caller.query(
+    return await this.caller.query(
       broker,
       RequestCode.GET_CONSUME_STATS,
       { consumerGroup, topic: topic ?? '' },
-      { timeoutMs: SLOW_CALL_TIMEOUT_MS }
+      SLOW_CALL
     )
   }
 
@@ -46,8 +40,7 @@ export class OffsetAdmin {
     { group, ...more }: { group: string; topic: string; key?: string; limit?: number }
   ): Promise<Responses.KeyProgress> {
     const fields = { consumerGroup: group, ...more }
-    const options = { timeoutMs: SLOW_CALL_TIMEOUT_MS }
-    return await this.#instance.caller.query(broker, RequestCode.GET_KEY_PROGRESS, fields, options)
+    return await this.caller.query(broker, RequestCode.GET_KEY_PROGRESS, fields, SLOW_CALL)
   }
 
   /**
@@ -72,13 +65,7 @@ export class OffsetAdmin {
     }
   ): Promise<boolean> {
     const fields = { consumerGroup: group, ...more }
-    const options = { timeoutMs: SLOW_CALL_TIMEOUT_MS }
-    const response = await this.#instance.caller.request(
-      broker,
-      RequestCode.CHANGE_KEY,
-      fields,
-      options
-    )
+    const response = await this.caller.request(broker, RequestCode.CHANGE_KEY, fields, SLOW_CALL)
     return response.header.changed === true
   }
 
@@ -93,8 +80,7 @@ export class OffsetAdmin {
     group: string
   ): Promise<Responses.QueueTimeSpan[]> {
     const code = RequestCode.QUERY_CONSUME_TIME_SPAN
-    const response = await this.#instance.caller.request(broker, code, { topic, group })
-    return response.decodeBody().consumeTimeSpanSet
+    return (await this.caller.query(broker, code, { topic, group })).consumeTimeSpanSet
   }
 
   /**
@@ -116,12 +102,8 @@ export class OffsetAdmin {
     }
   ): Promise<Responses.QueueTable<number>> {
     const code = RequestCode.INVOKE_BROKER_TO_RESET_OFFSET
-    const response = await this.#instance.caller.request(broker, code, {
-      queueId: -1,
-      offset: -1,
-      ...where
-    })
-    return response.decodeBody().offsetTable
+    const fields = { queueId: -1, offset: -1, ...where }
+    return (await this.caller.query(broker, code, fields)).offsetTable
   }
 
   /**
@@ -131,7 +113,7 @@ export class OffsetAdmin {
    *   respond.
    */
   get(consumerGroup: string, queue: MessageQueue): Promise<number | null> {
-    return queryOffset(this.#instance, consumerGroup, queue)
+    return queryOffset(this.instance, consumerGroup, queue)
   }
 
   /**
@@ -147,7 +129,7 @@ export class OffsetAdmin {
   ): Promise<void> {
     const code = RequestCode.UPDATE_CONSUMER_OFFSET
     const fields = { consumerGroup, ...queueFields(queue), commitOffset }
-    await this.#instance.caller.request(broker, code, fields)
+    await this.caller.request(broker, code, fields)
   }
 
   /**
@@ -157,7 +139,7 @@ export class OffsetAdmin {
    */
   async clone(broker: string, srcGroup: string, destGroup: string, topic: string): Promise<void> {
     const code = RequestCode.CLONE_GROUP_OFFSET
-    await this.#instance.caller.request(broker, code, {
+    await this.caller.request(broker, code, {
       srcGroup,
       destGroup,
       topic,
@@ -176,13 +158,9 @@ export class OffsetAdmin {
     group: string,
     clientAddr: string | null = null
   ): Promise<ReadonlyMap<string, Responses.QueueTable<number>>> {
-    const response = await this.#instance.caller.request(
-      broker,
-      RequestCode.INVOKE_BROKER_TO_GET_CONSUMER_STATUS,
-      { topic, group, clientAddr },
-      { timeoutMs: SLOW_CALL_TIMEOUT_MS }
-    )
-    return response.decodeBody().consumerTable
+    const code = RequestCode.INVOKE_BROKER_TO_GET_CONSUMER_STATUS
+    const fields = { topic, group, clientAddr }
+    return (await this.caller.query(broker, code, fields, SLOW_CALL)).consumerTable
   }
 
   /**
@@ -198,11 +176,11 @@ export class OffsetAdmin {
     clientId: string,
     jstackEnable = false
   ): Promise<string> {
-    const response = await this.#instance.caller.request(
+    const response = await this.caller.request(
       broker,
       RequestCode.GET_CONSUMER_RUNNING_INFO,
       { consumerGroup, clientId, jstackEnable },
-      { timeoutMs: SLOW_CALL_TIMEOUT_MS }
+      SLOW_CALL
     )
     return response.body?.toString('utf8') ?? ''
   }
@@ -218,11 +196,11 @@ export class OffsetAdmin {
     clientId: string,
     msgId: string
   ): Promise<Responses.ConsumeMessageDirectlyResult> {
-    return await this.#instance.caller.query(
+    return await this.caller.query(
       broker,
       RequestCode.CONSUME_MESSAGE_DIRECTLY,
       { consumerGroup, clientId, msgId },
-      { timeoutMs: SLOW_CALL_TIMEOUT_MS }
+      SLOW_CALL
     )
   }
 }

@@ -9,20 +9,14 @@ import {
   RequestCode
 } from '../../protocol/index.ts'
 import { readBody } from '../cluster/bodies.ts'
-import type { Requester } from '../cluster/requester.ts'
 import { badArgument } from '../errors.ts'
+import { AdminPart } from './adminPart.ts'
 
 /**
  * Manages the quotas of accounts. Each broker group has its own quotas and counts its own usage; a
  * change on any member is replicated to all of them.
  */
-export class QuotaAdmin {
-  readonly #instance: Requester
-
-  constructor(instance: Requester) {
-    this.#instance = instance
-  }
-
+export class QuotaAdmin extends AdminPart {
   /**
    * Sets limits of an account, or the default ones if `account` is null. Its other limits are
    * unchanged. -1 means no limit, whatever the default is.
@@ -59,7 +53,7 @@ export class QuotaAdmin {
    *   if the broker does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   async list(broker: string, account?: string): Promise<QuotaList> {
-    const { body } = await this.#instance.caller.request(broker, RequestCode.GET_QUOTAS, {
+    const { body } = await this.caller.request(broker, RequestCode.GET_QUOTAS, {
       account
     })
     return readBody(QuotaListBean, body, broker)
@@ -73,6 +67,6 @@ export class QuotaAdmin {
   ): Promise<void> {
     if (account === '') throw badArgument('the account is empty: pass null for the default quotas')
     const body = QuotaChange.encode({ account: account ?? '', set, unset: [...unset] })
-    await this.#instance.caller.request(broker, RequestCode.PUT_QUOTAS, { account }, { body })
+    await this.caller.request(broker, RequestCode.PUT_QUOTAS, { account }, { body })
   }
 }

@@ -6,19 +6,13 @@ import {
   TopicQueueMappingDetail
 } from '../../protocol/index.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
-import type { Requester } from '../cluster/requester.ts'
-import { ClientError } from '../errors.ts'
+import { ClientError, refusal } from '../errors.ts'
 import { TEMPLATE_TOPIC } from '../send/sendRequest.ts'
+import { AdminPart } from './adminPart.ts'
 import type * as Responses from './adminResponses.ts'
 
 /** Topics, consumer groups and connections on individual brokers. */
-export class TopicAdmin {
-  readonly #instance: Requester
-
-  constructor(instance: Requester) {
-    this.#instance = instance
-  }
-
+export class TopicAdmin extends AdminPart {
   /**
    * UPDATE_AND_CREATE_TOPIC (17). Missing settings have RocketMQ's defaults (16 queues, perm 6).
    * The result's `remark` names a setting that has no effect.
@@ -30,7 +24,7 @@ export class TopicAdmin {
     settings: Partial<Responses.TopicConfig> & { topicName: string }
   ): Promise<Responses.TopicConfig & { remark: string | null }> {
     const config = TopicConfig.of(settings)
-    const { remark } = await this.#instance.caller.request(
+    const { remark } = await this.caller.request(
       broker,
       RequestCode.UPDATE_AND_CREATE_TOPIC,
       headerOf(config)
@@ -51,7 +45,7 @@ export class TopicAdmin {
     { mappingDetail, ...config }: Responses.StaticTopicConfig,
     force = false
   ): Promise<boolean> {
-    const response = await this.#instance.caller.request(
+    const response = await this.caller.request(
       broker,
       RequestCode.UPDATE_AND_CREATE_STATIC_TOPIC,
       { ...headerOf(config), force },
@@ -67,7 +61,7 @@ export class TopicAdmin {
    */
   async config(broker: string, topic: string): Promise<Responses.StaticTopicConfig> {
     const code = RequestCode.GET_TOPIC_CONFIG
-    return await this.#instance.caller.query(broker, code, { topic, lo: true })
+    return await this.caller.query(broker, code, { topic, lo: true })
   }
 
   /**
@@ -76,7 +70,7 @@ export class TopicAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   async delete(broker: string, topic: string): Promise<void> {
-    await this.#instance.caller.request(broker, RequestCode.DELETE_TOPIC_IN_BROKER, { topic })
+    await this.caller.request(broker, RequestCode.DELETE_TOPIC_IN_BROKER, { topic })
   }
 
   /**
@@ -85,8 +79,7 @@ export class TopicAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   async all(broker: string): Promise<ReadonlyMap<string, Responses.TopicConfig>> {
-    const response = await this.#instance.caller.request(broker, RequestCode.GET_ALL_TOPIC_CONFIG)
-    return response.decodeBody().topicConfigTable
+    return (await this.caller.query(broker, RequestCode.GET_ALL_TOPIC_CONFIG)).topicConfigTable
   }
 
   /**
@@ -95,7 +88,7 @@ export class TopicAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   async stats(broker: string, topic: string): Promise<Responses.TopicStatsTable> {
-    return await this.#instance.caller.query(broker, RequestCode.GET_TOPIC_STATS_INFO, { topic })
+    return await this.caller.query(broker, RequestCode.GET_TOPIC_STATS_INFO, { topic })
   }
 
   /**
@@ -104,14 +97,8 @@ export class TopicAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   async consumerGroups(broker: string, topic: string): Promise<readonly string[]> {
-    const response = await this.#instance.caller.request(
-      broker,
-      RequestCode.QUERY_TOPIC_CONSUME_BY_WHO,
-      {
-        topic
-      }
-    )
-    return response.decodeBody().groupList
+    const code = RequestCode.QUERY_TOPIC_CONSUME_BY_WHO
+    return (await this.caller.query(broker, code, { topic })).groupList
   }
 
   /**
@@ -128,13 +115,9 @@ export class TopicAdmin {
     const { topic, queueId } = queue
     const code = RequestCode.QUERY_CONSUME_QUEUE
     const fields = { topic, queueId, ...range, consumerGroup }
-    const response = await this.#instance.caller.request(broker, code, fields)
-    if (response.body === null && response.remark !== null) {
-      throw new ClientError('REFUSED', response.remark, {
-        responseCode: response.code,
-        address: broker
-      })
-    }
+    const response = await this.caller.request(broker, code, fields)
+    if (response.body === null && response.remark !== null)
+      throw refusal(broker, response.code, response.remark)
     return response.decodeBody()
   }
 
@@ -150,7 +133,7 @@ export class TopicAdmin {
     const config = SubscriptionGroupConfig.of(settings)
     const body = SubscriptionGroupConfig.encode(config)
     const code = RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP
-    await this.#instance.caller.request(broker, code, {}, { body })
+    await this.caller.request(broker, code, {}, { body })
     return config
   }
 
@@ -158,7 +141,7 @@ export class TopicAdmin {
   async createDefaultGroup(broker: string, groupName: string): Promise<void> {
     const body = SubscriptionGroupConfig.encode(SubscriptionGroupConfig.of({ groupName }))
     const code = RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP
-    await this.#instance.caller.request(broker, code, { automatic: true }, { body })
+    await this.caller.request(broker, code, { automatic: true }, { body })
   }
 
   /**
@@ -167,7 +150,7 @@ export class TopicAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   async deleteGroup(broker: string, groupName: string, removeOffsets: boolean): Promise<void> {
-    await this.#instance.caller.request(broker, RequestCode.DELETE_SUBSCRIPTIONGROUP, {
+    await this.caller.request(broker, RequestCode.DELETE_SUBSCRIPTIONGROUP, {
       groupName,
       // 5.3 reads the first name, 4.9 the second.
       cleanOffset: removeOffsets,
@@ -182,7 +165,7 @@ export class TopicAdmin {
    */
   async groups(broker: string): Promise<ReadonlyMap<string, Responses.SubscriptionGroupConfig>> {
     const code = RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG
-    return (await this.#instance.caller.query(broker, code)).subscriptionGroupTable
+    return (await this.caller.query(broker, code)).subscriptionGroupTable
   }
 
   /**
@@ -192,7 +175,7 @@ export class TopicAdmin {
    */
   async consumerIds(broker: string, consumerGroup: string): Promise<readonly string[]> {
     const code = RequestCode.GET_CONSUMER_LIST_BY_GROUP
-    return (await this.#instance.caller.query(broker, code, { consumerGroup })).consumerIdList
+    return (await this.caller.query(broker, code, { consumerGroup })).consumerIdList
   }
 
   /**
@@ -205,7 +188,7 @@ export class TopicAdmin {
     consumerGroup: string
   ): Promise<Responses.ConsumerConnection> {
     const code = RequestCode.GET_CONSUMER_CONNECTION_LIST
-    return await this.#instance.caller.query(broker, code, { consumerGroup })
+    return await this.caller.query(broker, code, { consumerGroup })
   }
 
   /**
@@ -218,7 +201,7 @@ export class TopicAdmin {
     producerGroup: string
   ): Promise<Responses.ClientConnection[]> {
     const code = RequestCode.GET_PRODUCER_CONNECTION_LIST
-    return (await this.#instance.caller.query(broker, code, { producerGroup })).connectionSet
+    return (await this.caller.query(broker, code, { producerGroup })).connectionSet
   }
 }
 

@@ -6,12 +6,12 @@ import {
   RequestCode,
   type TrackedMessage
 } from '../../protocol/index.ts'
-import type { Requester } from '../cluster/requester.ts'
 import type { ReceivedMessage } from '../message/received.ts'
+import { AdminPart } from './adminPart.ts'
 import { createResendSender, resend } from './resend.ts'
 
-/** Timeout of requests that search many topics, ms. */
-const SEARCH_TIMEOUT_MS = 15_000
+/** Options for requests that search many topics. */
+const SEARCHING = { timeoutMs: 15_000 }
 
 /**
  * Identifies a message by the log position of one of its copies, or by its producer-assigned id.
@@ -26,22 +26,10 @@ type Tracked = ({ offset: number } | { topic: string; uniqueKey: string }) & {
  *
  * @internal
  */
-export class TrackingAdmin {
-  readonly #instance: Requester
-
-  constructor(instance: Requester) {
-    this.#instance = instance
-  }
-
+export class TrackingAdmin extends AdminPart {
   /** FIND_MESSAGES. */
   async find(broker: string, key: string, after: string): Promise<FoundMessages> {
-    const options = { timeoutMs: SEARCH_TIMEOUT_MS }
-    return await this.#instance.caller.query(
-      broker,
-      RequestCode.FIND_MESSAGES,
-      { key, after },
-      options
-    )
+    return await this.caller.query(broker, RequestCode.FIND_MESSAGES, { key, after }, SEARCHING)
   }
 
   /** TRACK_MESSAGE. */
@@ -50,13 +38,12 @@ export class TrackingAdmin {
       ...message,
       groups: groups.join(',')
     }
-    const options = { timeoutMs: SEARCH_TIMEOUT_MS }
-    return await this.#instance.caller.query(broker, RequestCode.TRACK_MESSAGE, fields, options)
+    return await this.caller.query(broker, RequestCode.TRACK_MESSAGE, fields, SEARCHING)
   }
 
   /** GET_OPEN_MESSAGES. */
   async open(broker: string): Promise<OpenMessages> {
-    return await this.#instance.caller.query(broker, RequestCode.GET_OPEN_MESSAGES)
+    return await this.caller.query(broker, RequestCode.GET_OPEN_MESSAGES)
   }
 
   /**
@@ -68,9 +55,9 @@ export class TrackingAdmin {
     message: ReceivedMessage,
     body: Buffer | null
   ): Promise<void> {
-    const sender = createResendSender(this.#instance, false)
+    const sender = createResendSender(this.instance, false)
     try {
-      await resend(this.#instance, sender, { group, message, body, broker })
+      await resend(this.instance, sender, { group, message, body, broker })
     } finally {
       sender.close()
     }
@@ -79,8 +66,7 @@ export class TrackingAdmin {
   /** DISCARD_DEAD_LETTERS. */
   async discard(broker: string, group: string, positions: readonly number[]): Promise<void> {
     const fields = { group, positions: positions.join(' ') }
-    const options = { timeoutMs: SEARCH_TIMEOUT_MS }
-    await this.#instance.caller.request(broker, RequestCode.DISCARD_DEAD_LETTERS, fields, options)
+    await this.caller.request(broker, RequestCode.DISCARD_DEAD_LETTERS, fields, SEARCHING)
   }
 
   /** CONSUMER_SEND_MSG_BACK (36): dead-letters a copy for its group. */
@@ -90,18 +76,18 @@ export class TrackingAdmin {
     reason: string
   ): Promise<void> {
     const fields = { group, offset: position, delayLevel: -1, reason }
-    await this.#instance.caller.request(broker, RequestCode.CONSUMER_SEND_MSG_BACK, fields)
+    await this.caller.request(broker, RequestCode.CONSUMER_SEND_MSG_BACK, fields)
   }
 
   /** ACK_MESSAGE (200051) for a copy with a handle. */
   async acknowledge(broker: string, copy: MessageCopy): Promise<void> {
-    await this.#instance.caller.request(broker, RequestCode.ACK_MESSAGE, handleFields(copy))
+    await this.caller.request(broker, RequestCode.ACK_MESSAGE, handleFields(copy))
   }
 
   /** CHANGE_MESSAGE_INVISIBLETIME (200053): ends the invisible time of a copy with a handle. */
   async release(broker: string, copy: MessageCopy): Promise<void> {
     const fields = { ...handleFields(copy), invisibleTime: 0 }
-    await this.#instance.caller.request(broker, RequestCode.CHANGE_MESSAGE_INVISIBLETIME, fields)
+    await this.caller.request(broker, RequestCode.CHANGE_MESSAGE_INVISIBLETIME, fields)
   }
 }
 

@@ -9,7 +9,7 @@ import {
   response as responseOf,
   TopicRouteData
 } from '../../protocol/index.ts'
-import { ClientError, throwAll } from '../errors.ts'
+import { ClientError, refusal, throwAll } from '../errors.ts'
 import type { ResolvedOptions } from '../options.ts'
 import { readBody } from './bodies.ts'
 import { type Caller, type CallOptions, type ResponseOf, typedResponse } from './caller.ts'
@@ -234,13 +234,9 @@ export class NameServers {
     options?: CallOptions<C> & { allClusters?: boolean }
   ): Promise<NameServerResponse<ResponseOf<C>>> {
     const response = await this.call<C, F>(code, fields, options)
-    if (response.command.code !== 0) {
-      throw new ClientError('REFUSED', response.command.remark ?? `code ${response.command.code}`, {
-        responseCode: response.command.code,
-        address: response.address
-      })
-    }
-    return response
+    const { code: status, remark } = response.command
+    if (status === ResponseCode.SUCCESS) return response
+    throw refusal(response.address, status, remark ?? `code ${status}`)
   }
 
   /** Sends further reads to this name server. */

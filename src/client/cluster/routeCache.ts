@@ -5,7 +5,7 @@ import {
   ResponseCode,
   SystemTopic
 } from '../../protocol/index.ts'
-import { ClientError } from '../errors.ts'
+import { ClientError, refusal } from '../errors.ts'
 import { readTopicRoute } from './bodies.ts'
 import { LeaderWatch } from './leaderWatch.ts'
 import type { NameServers } from './nameServers.ts'
@@ -246,12 +246,8 @@ export class RouteCache {
       const message = `${address} is not a name server: pass the address of one, usually with port 9876`
       throw new ClientError('BAD_ARGUMENT', message, { responseCode: command.code, address })
     }
-    if (command.code !== ResponseCode.SUCCESS) {
-      throw new ClientError('REFUSED', command.remark ?? `code ${command.code}`, {
-        responseCode: command.code,
-        address
-      })
-    }
+    if (command.code !== ResponseCode.SUCCESS)
+      throw refusal(address, command.code, command.remark ?? `code ${command.code}`)
     const route = readTopicRoute(topic, command.body, address)
     if (known !== undefined || this.#ensureCapacity()) {
       const isUsed = known?.isUsed ?? false
