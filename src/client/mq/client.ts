@@ -132,7 +132,6 @@ export class Client {
     // Not `async`, because the extra promise would add a tenth to the cost of a send.
     try {
       if (options !== NO_OPTIONS) {
-        checkOptions(options)
         checkNames('send', options)
       }
       const name = nameOf(topic)
@@ -193,7 +192,6 @@ export class Client {
     value: InputOf<T>,
     options: EveryOptions = {}
   ): Promise<RepeatingJob> {
-    checkOptions(options)
     checkNames('every', options)
     const body = await encodeFor(topic, value)
     await this.#topics.declare(topic, true)
@@ -265,7 +263,6 @@ export class Client {
     messageId: string,
     options: ProgressOptions = {}
   ): Promise<MessageState | null> {
-    checkOptions(options)
     checkNames('state', options)
     return this.#jobs.admin.state(nameOf(topic), messageId, options.group)
   }
@@ -288,7 +285,6 @@ export class Client {
     topic: T,
     options: PendingOptions = {}
   ): Promise<PendingValue<OutputOf<T>>[]> {
-    checkOptions(options)
     checkNames('delayed', options)
     return withValues(topic, await this.#jobs.admin.delayed(nameOf(topic), options))
   }
@@ -303,7 +299,6 @@ export class Client {
     group: string,
     options: PendingOptions = {}
   ): Promise<PendingValue<OutputOf<T>>[]> {
-    checkOptions(options)
     checkNames('retrying', options)
     return withValues(topic, await this.#jobs.admin.retrying(nameOf(topic), group, options))
   }
@@ -319,7 +314,6 @@ export class Client {
     group: string,
     options: QueuedOptions = {}
   ): Promise<QueuedValue<OutputOf<T>>[]> {
-    checkOptions(options)
     checkNames('waiting', options)
     const listed = await this.#jobs.admin.queued(nameOf(topic), group, 'waiting', options)
     return withValues(topic, listed)
@@ -336,7 +330,6 @@ export class Client {
     group: string,
     options: QueuedOptions = {}
   ): Promise<QueuedValue<OutputOf<T>>[]> {
-    checkOptions(options)
     checkNames('running', options)
     const listed = await this.#jobs.admin.queued(nameOf(topic), group, 'running', options)
     return withValues(topic, listed)
@@ -360,7 +353,6 @@ export class Client {
     messageId: string,
     options: AbortOptions = {}
   ): Promise<boolean> {
-    checkOptions(options)
     checkNames('abort', options)
     return this.#jobs.admin.abort(nameOf(topic), group, messageId, options)
   }
@@ -454,7 +446,6 @@ export class Client {
     const schema = isSchema || last !== undefined ? (provided as StandardSchema | null) : null
     const options = last ?? (isSchema ? {} : ((provided ?? {}) as RequestValueOptions))
     if (schema) checkSchema(schema)
-    checkOptions(options)
     checkNames('request', options)
     const reply = await this.#sendDeclared(topic, options, encodeFor(topic, payload), body =>
       this.#producer.request({ ...options, topic: nameOf(topic), body }, withQueueSelector(options))
@@ -474,7 +465,6 @@ export class Client {
     messageId: string,
     options: ProgressOptions = {}
   ): Promise<Progress | null> {
-    checkOptions(options)
     checkNames('progress', options)
     return this.#producer.progress(nameOf(topic), messageId, options)
   }
@@ -495,7 +485,6 @@ export class Client {
     options: ResponseOptions<Reply>,
     handler: Responder<OutputOf<T>, Reply>
   ): Promise<PushConsumer> {
-    checkOptions(options)
     checkNames('respond', options)
     const { replySchema, ...others } = options
     if (replySchema !== undefined) checkSchema(replySchema)
@@ -535,7 +524,6 @@ export class Client {
     this.#checkOpen()
     const group = options?.producerGroup
     if (!group) throw badArgument(NO_GROUP)
-    checkOptions(options)
     checkNames('transactional', options)
     if (this.#transactionGroups.has(group))
       throw badArgument(
@@ -544,7 +532,6 @@ export class Client {
     const sender = new TransactionalSender(this.#producer, this.#options, topic, check, group)
     this.#transactionGroups.add(group)
     return async (value, work, provided = {}) => {
-      checkOptions(provided)
       checkNames('a transaction', provided)
       const declared = this.#topics.declare(topic)
       if (declared !== null) await declared
@@ -590,7 +577,6 @@ export class Client {
     const isTyped = typeof second === 'string' || typeof first === 'object'
     const [group, options] = isTyped ? [second as string, third] : [first as string, second]
     checkGroup(group)
-    checkOptions(options)
     checkNames('deadLetters', options)
     this.#deadLetters ??= new DeadLetters(resolveOptions(this.#options))
     const deadLetters = this.#deadLetters.read(resolveGroup({ ...this.#options, group }), options)
@@ -639,7 +625,6 @@ export class Client {
     retryPolicy?: RetryPolicy
   ): Promise<PushConsumer> {
     this.#checkOpen()
-    checkOptions(options)
     checkNames('consume', options)
     checkGroup(options.group)
     const consumed = { group: options.group, topic: nameOf(topic) }

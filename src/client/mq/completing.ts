@@ -20,7 +20,6 @@ import type { ConsumeContext } from '../consume/listener.ts'
 import { badArgument, ClientError, isRejection } from '../errors.ts'
 import type { Message, PreparedMessage } from '../message/outgoing.ts'
 import type { ReceivedMessage } from '../message/received.ts'
-import { checkOptions } from '../options.ts'
 import type { ProducerParts } from '../send/producerParts.ts'
 import { queueOfGroup } from '../send/queueOfGroup.ts'
 import { sendsAreTraced, traceSend } from '../trace/telemetry.ts'
@@ -106,7 +105,6 @@ export class Completer {
     options: CompleteOptions,
     context: ConsumeContext
   ): Promise<Completion> {
-    checkOptions(options)
     checkKnown('complete', COMPLETE, options)
     const { send = [] } = options
     const group = this.#group
@@ -121,7 +119,6 @@ export class Completer {
       )
     const messages: Message[] = []
     for (const next of send as readonly NextMessage[]) {
-      checkOptions(next)
       checkKnown('a message of complete', NEXT_MESSAGE, next)
       const { topic, value, ...others } = withCompactionKey(next.topic, next)
       const body = encodeFor(topic, value)

@@ -1,6 +1,5 @@
 import { abortable, checkSignal } from '../aborting.ts'
 import { ClientError, wrapError } from '../errors.ts'
-import { checkOptions } from '../options.ts'
 import { Producer } from '../send/producer.ts'
 import { Client } from './client.ts'
 import type { ConnectOptions } from './clientOptions.ts'
@@ -28,7 +27,6 @@ export async function connect(
 ): Promise<Client> {
   const isAddress = typeof nameServers === 'string' || Array.isArray(nameServers)
   const options = isAddress ? { ...provided, nameServers } : (nameServers ?? provided)
-  checkOptions(options)
   checkNames('connect', options)
   const { signal, ...others } = options as ConnectOptions
   checkSignal(signal)

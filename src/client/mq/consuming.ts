@@ -6,7 +6,7 @@ import type { ConsumeContext, MessageListener } from '../consume/listener.ts'
 import { PushConsumer } from '../consume/pushConsumer.ts'
 import { badArgument } from '../errors.ts'
 import type { ReceivedMessage } from '../message/received.ts'
-import { type ClientOptions, checkFunction, checkOptions, integer } from '../options.ts'
+import { type ClientOptions, checkFunction, integer } from '../options.ts'
 import type { Backoff, RetryPolicy } from './backoff.ts'
 import type { CompleteOptions, Completer, Completion } from './completing.ts'
 import { type AnyTopic, decodeFrom, isDeclaredCompacted, nameOf, type OutputOf } from './topic.ts'
@@ -176,7 +176,6 @@ export async function startConsumer(
   onCreated: (consumer: PushConsumer) => void,
   retryPolicy?: RetryPolicy
 ): Promise<PushConsumer> {
-  checkOptions(options)
   const { retries, backoff: _backoff, tags = '*', sql, signal, ...tuning } = options
   checkSignal(signal)
   if (retries !== undefined) integer('retries', retries, 0, 0)
@@ -221,9 +220,8 @@ export function listenerOf<T extends AnyTopic>(
 ): MessageListener {
   checkFunction('the handler', handler)
   nameOf(topic)
-  const schema = typeof topic === 'string' ? null : topic.schema
   return async ([message], context) => {
-    const read = decodeFrom(schema, message!)
+    const read = decodeFrom(topic, message!)
     const value = (read instanceof Promise ? await read : read) as OutputOf<T>
     running.count++
     try {

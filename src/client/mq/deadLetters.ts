@@ -19,7 +19,7 @@ import { commitOffset, queryBoundaryOffset, queryOffset } from '../read/offsets.
 import { pull } from '../read/pull.ts'
 import type { Sender } from '../send/sender.ts'
 import { pause } from '../sleeper.ts'
-import { type AnyTopic, decodeFrom, nameOf, type OutputOf } from './topic.ts'
+import { type AnyTopic, nameOf, type OutputOf, valueOrNull } from './topic.ts'
 
 const MESSAGES_PER_PULL = 32
 /** Time until the name servers know a group that has just started, ms. */
@@ -73,12 +73,9 @@ export async function* valuesOf<T extends AnyTopic>(
   deadLetters: AsyncIterable<DeadLetterMessage>
 ): AsyncGenerator<DeadLetterValue<OutputOf<T>>, void, undefined> {
   const name = nameOf(topic)
-  const schema = typeof topic === 'string' ? null : topic.schema
-  const read = async (message: ReceivedMessage): Promise<unknown> => decodeFrom(schema, message)
   for await (const deadLetter of deadLetters) {
     if (deadLetter.message.topic !== name) continue
-    const value = await read(deadLetter.message).catch(() => null)
-    yield { ...deadLetter, value: value as OutputOf<T> | null }
+    yield { ...deadLetter, value: await valueOrNull(topic, deadLetter.message) }
   }
 }
 

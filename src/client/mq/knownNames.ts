@@ -1,5 +1,6 @@
 import { nearestName } from '../../protocol/index.ts'
 import { badArgument } from '../errors.ts'
+import { checkOptions } from '../options.ts'
 
 /** The compiler ensures that no option is missing. All work, but only `true` ones are suggested. */
 export type Names<Options> = Readonly<Record<keyof Options, true | 'internal'>>
@@ -39,6 +40,7 @@ export function checkKnown(
   known: Readonly<Record<string, unknown>>,
   options: object
 ): void {
+  checkOptions(options)
   for (const name in options) {
     if (known[name] === true || typeof known[name] === 'string') continue
     if ((options as Record<string, unknown>)[name] === undefined) continue

@@ -1,6 +1,6 @@
 import type { PendingMessage } from '../admin/jobStates.ts'
 import type { QueuedMessage } from '../admin/queuedJobs.ts'
-import { type AnyTopic, decodeFrom, type OutputOf } from './topic.ts'
+import { type AnyTopic, type OutputOf, valueOrNull } from './topic.ts'
 
 /** A delayed or retrying message of a typed topic. */
 export interface PendingValue<Value> extends PendingMessage {
@@ -18,13 +18,7 @@ export function withValues<T extends AnyTopic, Entry extends Pick<PendingMessage
   topic: T,
   pending: readonly Entry[]
 ): Promise<(Entry & { value: OutputOf<T> | null })[]> {
-  const schema = typeof topic === 'string' ? null : topic.schema
-  const read = async ({ message }: Entry): Promise<unknown> =>
-    message === null ? null : decodeFrom(schema, message)
   return Promise.all(
-    pending.map(async each => ({
-      ...each,
-      value: (await read(each).catch(() => null)) as OutputOf<T> | null
-    }))
+    pending.map(async each => ({ ...each, value: await valueOrNull(topic, each.message) }))
   )
 }

@@ -3,7 +3,7 @@ import { badArgument, ClientError, wrapError } from '../errors.ts'
 import { encodeJson } from '../message/json.ts'
 import type { Message } from '../message/outgoing.ts'
 import type { ReceivedMessage } from '../message/received.ts'
-import { checkOptions, checkTopic, integer } from '../options.ts'
+import { checkTopic, integer } from '../options.ts'
 import { checkKnown, type Names } from './knownNames.ts'
 import { type StandardSchema, validateWith } from './standardSchema.ts'
 
@@ -107,7 +107,6 @@ function isFeatures(value: object): boolean {
 }
 
 function checkFeatures(features: TopicFeatures): void {
-  checkOptions(features)
   checkKnown('topic', FEATURES, features)
   const { priorities, queues, orderBy = 'queue', compacted = false } = features
   integer('priorities', priorities, 1, 1)
@@ -223,14 +222,21 @@ export async function decodeReply<Output>(
  * Returns a message's value, as a promise only if the schema is asynchronous. Throws
  * INVALID_MESSAGE if it is not JSON or does not match.
  */
-export function decodeFrom<Output>(
-  schema: StandardSchema<unknown, Output> | null,
-  message: ReceivedMessage
-): Output | Promise<Output> {
+export function decodeFrom(from: AnyTopic, message: ReceivedMessage): unknown {
+  const schema = typeof from === 'string' ? null : from.schema
   const value = message.json()
-  if (schema === null) return value as Output
+  if (schema === null) return value
   return validateWith(schema, value, problems => {
     const text = `the message ${message.messageId} does not match its schema: ${problems}`
     return new ClientError('INVALID_MESSAGE', text)
   })
+}
+
+/** Like `decodeFrom`, but resolves to null if the message is missing or invalid. */
+export async function valueOrNull<T extends AnyTopic>(
+  from: T,
+  message: ReceivedMessage | null
+): Promise<OutputOf<T> | null> {
+  const read = async (): Promise<unknown> => message && decodeFrom(from, message)
+  return (await read().catch(() => null)) as OutputOf<T> | null
 }

@@ -106,7 +106,6 @@ export class TransactionalSender<T extends AnyTopic> {
     this.#checkId = (javaHash(String(check)) >>> 0).toString(16)
     this.#topic = topic
     const name = nameOf(topic)
-    const schema = typeof topic === 'string' ? null : topic.schema
     const options: TransactionProducerOptions = {
       ...client,
       producerGroup: group,
@@ -116,7 +115,7 @@ export class TransactionalSender<T extends AnyTopic> {
         checkLocal: async message => {
           if (this.#isOpen(message)) return 'unknown'
           if (message.topic !== name) throw this.#foreignTransactionError()
-          const value = (await decodeFrom(schema, message)) as OutputOf<T>
+          const value = (await decodeFrom(topic, message)) as OutputOf<T>
           const verdict = verdictOf(await check(value, message))
           const checkId = message.properties.get(CHECKED_BY) ?? this.#checkId
           if (verdict === 'rollback' && checkId !== this.#checkId)
