@@ -8,11 +8,7 @@ export { GATEWAY_HOMES, GatewayHome, GroupValues, type Home } from './admin/gate
 export { countsOf } from './admin/jobStates.ts'
 export { groupsIn } from './admin/membership.ts'
 export { serveOneCluster, strictnessAt } from './admin/servedCluster.ts'
-export {
-  DETAILED_STATES,
-  type DetailedState,
-  trackedStateOf
-} from './admin/trackedStates.ts'
+export * from './admin/trackedStates.ts'
 export { readBody } from './cluster/bodies.ts'
 export {
   isFailoverError,
@@ -27,12 +23,7 @@ export { runningInfoBody } from './consume/runningInfo.ts'
 export { LevelTree, matches } from './message/levelTree.ts'
 export * from './message/mqttTopics.ts'
 export { plainBody, type ReceivedMessage, readMessages } from './message/received.ts'
-export {
-  accepts,
-  type Subscription,
-  sqlSubscription,
-  tagSubscription
-} from './message/subscription.ts'
+export * from './message/subscription.ts'
 export { type ConsoleClientOptions, type ResolvedOptions, resolveOptions } from './options.ts'
 export type { PopDelivery } from './pop/ackBatcher.ts'
 export { isNotInFlight, type Lease, type LeaseHolder, PopLeases } from './pop/popLeases.ts'
@@ -60,7 +51,7 @@ export {
   readCompressed,
   readReceived
 } from './read/pull.ts'
-export { topicOrder } from './read/topicOrder.ts'
+export { topicDelivery } from './read/topicOrder.ts'
 export { queueOfGroup } from './send/queueOfGroup.ts'
 export { recallMessage } from './send/recall.ts'
 export { type QueueChoice, roundRobin, Sender } from './send/sender.ts'

@@ -19,7 +19,7 @@ import {
   type Requester,
   readMessages,
   tagSubscription,
-  topicOrder,
+  topicDelivery,
   waitAtMost,
   withFailoverRetries
 } from '../client/parts.ts'
@@ -232,10 +232,10 @@ export class GatewayPops {
   /** Resolves to whether the topic orders by key. Rejects with a ClientError. */
   async ordersByKey(member: Member, target: Target): Promise<boolean> {
     try {
-      const order = await this.#inGroup(member, target, requester =>
-        topicOrder(requester, member.group, target)
+      const delivery = await this.#inGroup(member, target, requester =>
+        topicDelivery(requester, member.group, target)
       )
-      return order === 'KEY'
+      return typeof delivery === 'object' && delivery.order === 'KEY'
     } catch (error) {
       this.#backend.routes.refreshSoon(target.topic)
       throw error

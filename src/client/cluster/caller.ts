@@ -1,7 +1,6 @@
 import {
   type BodyOf,
   type Checked,
-  type Credentials,
   declarations,
   type FieldsOf,
   IS_ACCOUNT,
@@ -64,20 +63,12 @@ export class Caller {
   /** The user that each request names; empty for none. */
   readonly user: string
   readonly #options: ResolvedOptions
-  readonly #credentials: Credentials | null
-  readonly #serializeType: number
-  readonly #timeoutMs: number
-  readonly #writeTimeoutMs: number | null
 
   constructor(options: ResolvedOptions, shared?: RemotingClient) {
     const { clock, network } = options.platform
     this.remoting = shared ?? new RemotingClient({ clock, network, logger: options.logger })
     this.user = options.user
     this.#options = options
-    this.#credentials = options.credentials
-    this.#serializeType = options.binaryHeaders ? SerializeType.ROCKETMQ : SerializeType.JSON
-    this.#timeoutMs = options.callTimeoutMs
-    this.#writeTimeoutMs = options.writeTimeoutMs
   }
 
   /** Returns a caller on the same connections whose requests name the user. */
@@ -120,10 +111,10 @@ export class Caller {
   invoke(
     address: string,
     command: RemotingCommand,
-    timeoutMs = this.#timeoutMs
+    timeoutMs = this.#options.callTimeoutMs
   ): Promise<RemotingCommand> {
     const isWrite = declarations.get(command.code)?.effect === 'writes'
-    const writeTimeoutMs = isWrite ? this.#writeTimeoutMs : null
+    const writeTimeoutMs = isWrite ? this.#options.writeTimeoutMs : null
     return this.send(address, this.withEncoding(command), writeTimeoutMs ?? timeoutMs)
   }
 
@@ -149,9 +140,9 @@ export class Caller {
 
   /** Gives the command the header encoding of this client, if its code allows. */
   withEncoding(command: RemotingCommand): RemotingCommand {
-    const { code } = command
+    const isBinary = this.#options.binaryHeaders && command.code <= BINARY_CODE_MAX
     command.extFields ??= {}
-    command.serializeType = code > BINARY_CODE_MAX ? SerializeType.JSON : this.#serializeType
+    command.serializeType = isBinary ? SerializeType.ROCKETMQ : SerializeType.JSON
     return command
   }
 
@@ -192,7 +183,7 @@ export class Caller {
       command.extFields[ON_BEHALF_OF] = this.user
       if (this.#options.actsForAccounts === true) command.extFields[IS_ACCOUNT] = 'true'
     }
-    if (this.#credentials !== null) signRequest(command, this.#credentials)
+    if (this.#options.credentials !== null) signRequest(command, this.#options.credentials)
   }
 
   close(): Promise<void> {

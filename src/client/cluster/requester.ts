@@ -26,21 +26,10 @@ export const ITSELF = ''
 export type Backend = Omit<Requester, 'caller'>
 
 /** Parts that the requesters of one client share. */
-export interface Shared {
-  readonly options: ResolvedOptions
-  readonly clientId: string
-  readonly caller: Caller
-  readonly namespace: Namespace
-  readonly nameServers: NameServers
-  readonly routes: RouteCache
-  readonly events: Events
-  readonly outages: Outages
-  readonly byUser: BoundedMap<string, Requester>
-  isClosed: boolean
-}
+export type Shared = ReturnType<typeof sharedOf>
 
 /** Creates the connections of a client. With `host`, it uses that one's name servers and routes. */
-export function sharedOf(options: ResolvedOptions, clientId?: string, host?: Backend): Shared {
+export function sharedOf(options: ResolvedOptions, clientId?: string, host?: Backend) {
   const { platform, logger, routePollIntervalMs } = options
   const outages = new Outages(platform.clock, logger)
   const address = platform.network.hostAddresses()[0] ?? '127.0.0.1'
@@ -59,7 +48,7 @@ export function sharedOf(options: ResolvedOptions, clientId?: string, host?: Bac
       host?.routes ?? new RouteCache(nameServers, platform.clock, outages, routePollIntervalMs),
     events: new Events(logger),
     outages,
-    byUser: new BoundedMap(USERS_MAX),
+    byUser: new BoundedMap<string, Requester>(USERS_MAX),
     isClosed: false
   }
 }

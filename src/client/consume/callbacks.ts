@@ -42,13 +42,9 @@ export function serveBrokerRequests(group: ConsumerGroup, hooks: BrokerRequestHo
     hooks.resetOffsets(new Map(offsetTable.map(([queue, offset]) => [queueKey(queue), offset])))
     return null
   })
-  serve(RequestCode.GET_CONSUMER_STATUS_FROM_CLIENT, request => {
-    const queues = [...group.queues.values()].map(process => process.queue)
-    const body = consumerStatusBody(queues, request.header.topic, queue =>
-      group.offsets.current(queue)
-    )
-    return responseTo(request, {}, body)
-  })
+  serve(RequestCode.GET_CONSUMER_STATUS_FROM_CLIENT, request =>
+    responseTo(request, {}, consumerStatusBody(group, request.header.topic))
+  )
   serve(RequestCode.GET_CONSUMER_RUNNING_INFO, request =>
     responseTo(request, {}, runningInfoBody(pushRunningInfo(group, startedMs, hooks.isPaused())))
   )

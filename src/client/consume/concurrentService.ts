@@ -7,7 +7,7 @@ import type { ConsumerGroup, ConsumeService } from './group.ts'
 import type { ListenerCall } from './listenerCall.ts'
 import type { ProcessQueue } from './processQueue.ts'
 import type { RateLimit } from './rateLimit.ts'
-import { deferMessage, type Retry, sendBack } from './sendBack.ts'
+import { deferMessage, sendBack } from './sendBack.ts'
 import type { Slots } from './slots.ts'
 
 /** Pause before a message that could not be sent back is consumed here again, ms. */
@@ -184,28 +184,16 @@ export class ConcurrentService implements ConsumeService {
     const failed = batch.slice(consumed)
     // Broadcasting has no retry topic, so failed messages are finished.
     if (!this.#group.options.clustering) finished.push(...failed)
-    else if (failed.length > 0) {
-      const kept = await this.#sendBack(failed, call, finished)
+    else {
+      const kept: ReceivedMessage[] = []
+      for (const message of failed) {
+        const outcome = await sendBack(this.#group, this.#sender, message, call)
+        if (outcome !== null) finished.push(message)
+        else kept.push({ ...message, reconsumeTimes: message.reconsumeTimes + 1 })
+      }
       if (kept.length > 0) this.#consumeLater(queue, kept)
     }
     this.#finish(queue, finished)
-  }
-
-  /**
-   * Sends messages back. Adds those that the broker accepted to `finished` and returns the others.
-   */
-  async #sendBack(
-    failed: readonly ReceivedMessage[],
-    retry: Retry,
-    finished: ReceivedMessage[]
-  ): Promise<ReceivedMessage[]> {
-    const kept: ReceivedMessage[] = []
-    for (const message of failed) {
-      const outcome = await sendBack(this.#group, this.#sender, message, retry)
-      if (outcome !== null) finished.push(message)
-      else kept.push({ ...message, reconsumeTimes: message.reconsumeTimes + 1 })
-    }
-    return kept
   }
 
   #consumeLater(queue: ProcessQueue, messages: readonly ReceivedMessage[]): void {

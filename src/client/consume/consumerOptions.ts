@@ -123,51 +123,13 @@ export interface PushConsumerOptions extends ClientOptions {
   offsetDirectory?: string
 }
 
-export interface ResolvedConsumerOptions {
-  readonly group: string
-  readonly listener: MessageListener
-  readonly orderly: boolean
-  readonly byPriority: boolean
-  readonly isWorker: boolean
-  /** Whether a topic that is ordered by key is consumed that way. */
-  readonly byKey: boolean
-  /** null for an ordinary consumer. */
-  readonly liteTopics: readonly string[] | null
-  readonly clustering: boolean
-  readonly consumeFrom: ConsumeFrom
-  /** True if `consumeFrom` was not specified. */
-  readonly prefersFirst: boolean
-  readonly allocation: AllocationStrategy
-  readonly concurrency: number
-  /** null for no limit. */
-  readonly ratePerSecond: number | null
-  readonly globalConcurrency: number | null
-  readonly rateByKey: number | null
-  readonly messagesPerCall: number
-  readonly messagesPerPull: number
-  readonly maxReconsumeTimes: number
-  /** `maxReconsumeTimes` for keys and lite topics. */
-  readonly keyRetries: number
-  readonly retryWithinMs: number
-  readonly consumeTimeoutMs: number
-  /** The same for ordered and broadcast messages; infinite unless it was specified. */
-  readonly orderedTimeoutMs: number
-  readonly retryPolicy: PushConsumerOptions['retryPolicy']
-  readonly pullSuspendMs: number
-  readonly queueMessagesMax: number
-  readonly queueBytesMax: number
-  readonly queueSpanMax: number
-  readonly persistIntervalMs: number
-  readonly rebalanceIntervalMs: number
-  readonly closeTimeoutMs: number
-  readonly offsetDirectory: string | null
-}
+export type ResolvedConsumerOptions = Readonly<ReturnType<typeof resolveConsumerOptions>>
 
 /** RocketMQ's value for "no limit". */
 const UNLIMITED = 2_147_483_647
 const RETRIES_DEFAULT = 16
 
-export function resolveConsumerOptions(options: PushConsumerOptions): ResolvedConsumerOptions {
+export function resolveConsumerOptions(options: PushConsumerOptions) {
   const group = resolveGroup(options)
   const { liteTopics = null, isWorker = false } = options
   const orderly = liteTopics !== null || (options.orderly ?? false)
@@ -184,20 +146,26 @@ export function resolveConsumerOptions(options: PushConsumerOptions): ResolvedCo
     orderly,
     byPriority: options.byPriority ?? false,
     isWorker,
+    /** Whether a topic that is ordered by key is consumed that way. */
     byKey: orderly || (isWorker && options.orderly === undefined),
+    /** null for an ordinary consumer. */
     liteTopics,
     clustering,
     consumeFrom: options.consumeFrom ?? 'last',
+    /** True if `consumeFrom` was not specified. */
     prefersFirst: options.consumeFrom === undefined,
     allocation: options.allocation ?? averageAllocation,
     concurrency: integer('concurrency', options.concurrency, 20, 1),
+    /** null for no limit. */
     ...ratesOf(options),
     messagesPerCall: integer('messagesPerCall', options.messagesPerCall, 1, 1),
     messagesPerPull: integer('messagesPerPull', options.messagesPerPull, 32, 1),
     maxReconsumeTimes: retries === -1 ? (orderly ? UNLIMITED : RETRIES_DEFAULT) : retries,
+    /** `maxReconsumeTimes` for keys and lite topics. */
     keyRetries: retries === -1 ? RETRIES_DEFAULT : retries,
     retryWithinMs: positive('retryWithinMs', options.retryWithinMs, 10_000),
     consumeTimeoutMs: positive('consumeTimeoutMs', options.consumeTimeoutMs, 900_000),
+    /** The same for ordered and broadcast messages; infinite unless it was specified. */
     orderedTimeoutMs: options.consumeTimeoutMs ?? Number.POSITIVE_INFINITY,
     retryPolicy: options.retryPolicy,
     pullSuspendMs: positive('pullSuspendMs', options.pullSuspendMs, 15_000),
@@ -217,7 +185,7 @@ export function resolveConsumerOptions(options: PushConsumerOptions): ResolvedCo
 
 function ratesOf(
   options: PushConsumerOptions
-): Pick<ResolvedConsumerOptions, 'ratePerSecond' | 'rateByKey' | 'globalConcurrency'> {
+): Record<'ratePerSecond' | 'rateByKey' | 'globalConcurrency', number | null> {
   const { rateByKey: byKey = false, messagesPerCall = 1 } = options
   const rate = rateOf('ratePerSecond', options.ratePerSecond)
   if (byKey === true && rate === null)

@@ -43,38 +43,26 @@ export class ProcessQueue {
   lastConsumeMs = 0
   /** The failed message that blocks an ordered queue during its pause; otherwise null. */
   retry: PendingRetry | null = null
+  /** Whether the queue was revoked. Pulls stop, and results of running listeners are ignored. */
+  dropped: boolean = false
+  /**
+   * Whether the queue has stopped delivering messages. Results of running listeners still count.
+   */
+  leaving: boolean = false
+  bytes = 0
   /** Offsets of cancelled messages; null until there is one. */
   #revoked: BoundedMap<number, true> | null = null
   readonly #slots: Slot[] = []
   #firstWaiting = 0
-  #bytes = 0
   #endOffset: number | null = null
-  #leaving: boolean = false
-  #dropped: boolean = false
 
   constructor(queue: MessageQueue) {
     this.queue = queue
   }
 
-  /** Whether the queue was revoked. Pulls stop, and results of running listeners are ignored. */
-  get dropped(): boolean {
-    return this.#dropped
-  }
-
-  /**
-   * Whether the queue has stopped delivering messages. Results of running listeners still count.
-   */
-  get leaving(): boolean {
-    return this.#leaving
-  }
-
-  leave(): void {
-    this.#leaving = true
-  }
-
   drop(): void {
-    this.#leaving = true
-    this.#dropped = true
+    this.leaving = true
+    this.dropped = true
     for (const call of this.calls) call.abort()
   }
 
@@ -82,17 +70,13 @@ export class ProcessQueue {
     return this.#slots.length
   }
 
-  get bytes(): number {
-    return this.#bytes
-  }
-
   get hasWaiting(): boolean {
-    return !this.#leaving && this.#firstWaiting < this.#slots.length
+    return !this.leaving && this.#firstWaiting < this.#slots.length
   }
 
   /** Number of waiting messages; too high after `putBack`. */
   get waiting(): number {
-    return this.#leaving ? 0 : this.#slots.length - this.#firstWaiting
+    return this.leaving ? 0 : this.#slots.length - this.#firstWaiting
   }
 
   /** Distance between the first and the last offset held. */
@@ -123,7 +107,7 @@ export class ProcessQueue {
       if (this.#endOffset !== null && message.queueOffset < this.#endOffset) continue
       if (this.isRevoked(message)) continue
       this.#slots.push({ message, state: STATE_WAITING })
-      this.#bytes += message.body.length
+      this.bytes += message.body.length
       this.#endOffset = message.queueOffset + 1
     }
   }
@@ -131,7 +115,7 @@ export class ProcessQueue {
   /** Takes up to `max` waiting messages, which are then running. */
   take(max: number, nowMs: number): ReceivedMessage[] {
     const taken: ReceivedMessage[] = []
-    if (this.#leaving) return taken
+    if (this.leaving) return taken
     while (taken.length < max && this.#firstWaiting < this.#slots.length) {
       const slot = this.#slots[this.#firstWaiting++]!
       if (slot.state !== STATE_WAITING) continue
@@ -152,7 +136,7 @@ export class ProcessQueue {
     }
     let removed = 0
     while (this.#slots[removed]?.state === STATE_DONE) {
-      this.#bytes -= this.#slots[removed]!.message.body.length
+      this.bytes -= this.#slots[removed]!.message.body.length
       removed++
     }
     if (removed > 0) {

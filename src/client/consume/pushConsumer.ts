@@ -527,7 +527,7 @@ export class PushConsumer {
     this.#group.queues.delete(key)
     this.#loops.get(key)?.end()
     this.#loops.delete(key)
-    process.leave()
+    process.leaving = true
     this.#group.rateLimit?.interrupt()
     const { options, offsets, instance } = this.#group
     const leaving = (async () => {

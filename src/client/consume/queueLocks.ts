@@ -114,7 +114,7 @@ export class QueueLocks {
 
   async #renew(): Promise<void> {
     const { instance, options, queues } = this.#group
-    for (const held of byBroker(instance, [...queues.values()], process => process.queue)) {
+    for (const held of byBroker(instance, queues.values())) {
       const nowMs = instance.platform.clock.monotonicMs()
       const locked = held.filter(process =>
         options.orderly ? process.isLocked(nowMs) : process.nextPullOffset !== null
@@ -149,15 +149,11 @@ export class QueueLocks {
         together.map(({ queue }) => queue),
         withinMs
       )
-    await Promise.all(byBroker(this.#group.instance, processes, ({ queue }) => queue).map(unlock))
+    await Promise.all(byBroker(this.#group.instance, processes).map(unlock))
   }
 }
 
 /** Groups items by broker group: locks are requested from one at a time. */
-function byBroker<T>(
-  { routes }: ClientInstance,
-  items: readonly T[],
-  queueOf: (item: T) => MessageQueue
-): T[][] {
-  return [...groupBy(items, item => routes.groupOf(queueOf(item))).values()]
+function byBroker({ routes }: ClientInstance, items: Iterable<ProcessQueue>): ProcessQueue[][] {
+  return [...groupBy(items, ({ queue }) => routes.groupOf(queue)).values()]
 }

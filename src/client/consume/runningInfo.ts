@@ -92,14 +92,10 @@ export function pushRunningInfo(
 }
 
 /** Encodes the response to GET_CONSUMER_STATUS_FROM_CLIENT (221): the offsets of one topic. */
-export function consumerStatusBody(
-  queues: readonly MessageQueue[],
-  topic: string,
-  offsetOf: (queue: MessageQueue) => number | null
-): Buffer {
+export function consumerStatusBody({ queues, offsets }: ConsumerGroup, topic: string): Buffer {
   const table: [MessageQueue, number][] = []
-  for (const queue of queues) {
-    const offset = offsetOf(queue)
+  for (const { queue } of queues.values()) {
+    const offset = offsets.current(queue)
     if (queue.topic === topic && offset !== null) table.push([queue, offset])
   }
   return GetConsumerStatusBody.encode({ consumerTable: new Map(), messageQueueTable: table })

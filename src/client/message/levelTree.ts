@@ -19,8 +19,7 @@ export class LevelTree<Value> {
     let node = this.#root
     for (const level of name.split('/')) {
       node.children ??= new Map()
-      const child = getOrInsert(node.children, level, () => new Node())
-      node = child
+      node = getOrInsert<string, Node<Value>>(node.children, level, () => new Node())
     }
     node.value = value
   }

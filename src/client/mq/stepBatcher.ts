@@ -1,4 +1,9 @@
-import { COMPLETION_SENDS_MAX, COMPLETION_STEPS_MAX, RequestCode } from '../../protocol/index.ts'
+import {
+  COMPLETION_SENDS_MAX,
+  COMPLETION_STEPS_MAX,
+  type FieldsOf,
+  RequestCode
+} from '../../protocol/index.ts'
 import type { ProducerParts } from '../send/producerParts.ts'
 
 /** Maximum size of the messages of one batch, bytes. */
@@ -6,18 +11,7 @@ const BYTES_MAX = 256 * 1024
 const SEPARATORS = /[,;]/
 
 /** The fields of a COMPLETE_MESSAGE. */
-interface StepFields {
-  readonly consumerGroup: string
-  readonly topic: string
-  readonly messageId: string
-  readonly offset: number
-  readonly attemptId: string
-  readonly topics: string | null
-  readonly queueIds: string | null
-  readonly digest: string
-  readonly extraInfo: string | undefined
-  readonly bname: string
-}
+type StepFields = FieldsOf<typeof RequestCode.COMPLETE_MESSAGE>
 
 interface Step {
   readonly fields: StepFields

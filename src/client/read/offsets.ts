@@ -14,7 +14,7 @@ import type { Requester } from '../cluster/requester.ts'
 import { asError, badArgument } from '../errors.ts'
 
 /** Time limit of offset requests, which take longer than small calls, ms. */
-const OFFSET_CALL_TIMEOUT_MS = 5_000
+const OFFSET_CALL = { timeoutMs: 5_000 }
 
 /** Committed offsets of a group. `update` only remembers an offset, `persist` stores it. */
 export interface OffsetStore {
@@ -306,7 +306,7 @@ async function requestProgress(
     address,
     RequestCode.QUERY_CONSUMER_OFFSET,
     { consumerGroup: group, ...queueFields(queue), ...fields },
-    { timeoutMs: OFFSET_CALL_TIMEOUT_MS }
+    OFFSET_CALL
   )
   if (response.code === ResponseCode.QUERY_NOT_FOUND) return null
   const { offset } = succeeded(address, response).header
@@ -338,7 +338,7 @@ export async function commitOffset(
       ...queueFields(queue),
       commitOffset: offset
     },
-    { timeoutMs: OFFSET_CALL_TIMEOUT_MS }
+    OFFSET_CALL
   )
 }
 
@@ -346,7 +346,7 @@ export async function commitOffset(
  * Time limit of requests for minimum, maximum and by-time offsets, ms. All three go to the leader,
  * and to a slave only while its master is down.
  */
-const OFFSET_QUERY_TIMEOUT_MS = 6_000
+const OFFSET_QUERY = { timeoutMs: 6_000 }
 
 export async function queryBoundaryOffset(
   instance: Requester,
@@ -354,9 +354,7 @@ export async function queryBoundaryOffset(
   queue: MessageQueue
 ): Promise<number> {
   const address = await instance.replica(queue.topic, queue.brokerName, queue.queueId)
-  const response = await instance.caller.request(address, code, queueFields(queue), {
-    timeoutMs: OFFSET_QUERY_TIMEOUT_MS
-  })
+  const response = await instance.caller.request(address, code, queueFields(queue), OFFSET_QUERY)
   return response.header.offset
 }
 
@@ -371,7 +369,7 @@ export async function offsetByTime(
     address,
     RequestCode.SEARCH_OFFSET_BY_TIMESTAMP,
     { ...queueFields(queue), timestamp: timestampMs },
-    { timeoutMs: OFFSET_QUERY_TIMEOUT_MS }
+    OFFSET_QUERY
   )
   return response.header.offset
 }

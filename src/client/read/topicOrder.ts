@@ -38,13 +38,3 @@ export async function topicDelivery(
   const unordered = priorities === true ? 'PRIORITY' : 'QUEUE'
   return { order: orderBy === 'KEY' ? 'KEY' : unordered, leases, retryMaxTimes }
 }
-
-/** Like `topicDelivery`, but resolves to the order only. */
-export async function topicOrder(
-  instance: Requester,
-  consumerGroup: string,
-  target: PopTarget
-): Promise<TopicDelivery['order'] | number> {
-  const delivery = await topicDelivery(instance, consumerGroup, target)
-  return typeof delivery === 'number' ? delivery : delivery.order
-}

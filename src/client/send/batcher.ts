@@ -3,6 +3,7 @@ import { ResponseCode } from '../../protocol/index.ts'
 import { asError, isRejection } from '../errors.ts'
 import type { PreparedMessage } from '../message/outgoing.ts'
 import { batchEntryBytes, resultsOfMembers } from './batch.ts'
+import type { BatchingOptions } from './producerOptions.ts'
 import type { SendResult } from './sendRequest.ts'
 
 interface Waiting {
@@ -11,19 +12,13 @@ interface Waiting {
   reject(error: Error): void
 }
 
-export interface BatcherOptions {
-  readonly messagesMax: number
-  readonly bytesMax: number
-  readonly lingerMs: number
-}
-
 /**
  * Gathers messages of one topic that are sent at the same time. Each caller gets the result of its
  * own message.
  */
 export class Batcher {
   readonly #clock: Clock
-  readonly #options: BatcherOptions
+  readonly #options: Required<BatchingOptions>
   readonly #flush: (messages: readonly PreparedMessage[]) => Promise<SendResult>
   #waiting: Waiting[] = []
   #bytes = 0
@@ -32,7 +27,7 @@ export class Batcher {
 
   constructor(
     clock: Clock,
-    options: BatcherOptions,
+    options: Required<BatchingOptions>,
     flush: (messages: readonly PreparedMessage[]) => Promise<SendResult>
   ) {
     this.#clock = clock

@@ -537,10 +537,6 @@ export class Producer {
     return singleParts(prepared, this.#instance.platform.clock.wallMs())
   }
 
-  #batch(prepared: readonly PreparedMessage[]): SendParts {
-    return batchParts(prepared, this.#instance.platform.clock.wallMs())
-  }
-
   #choice(message: Message, options: SendOptions): QueueChoice {
     const { namespace } = this.#instance
     if (options.queue !== undefined) return fixedQueue(namespace.fullQueue(options.queue))
@@ -565,10 +561,12 @@ export class Producer {
     if (batching === null) return null
     let batcher = this.#batchers.get(topic) ?? null
     if (batcher === null && this.#batchers.size < BATCHED_TOPICS_MAX) {
-      batcher = new Batcher(this.#instance.platform.clock, batching, messages =>
-        messages.length === 1
-          ? this.#sender.send(this.#single(messages[0]!), this.#anyQueue)
-          : this.#sender.send(this.#batch(messages), this.#anyQueue)
+      const { clock } = this.#instance.platform
+      batcher = new Batcher(clock, batching, messages =>
+        this.#sender.send(
+          messages.length === 1 ? this.#single(messages[0]!) : batchParts(messages, clock.wallMs()),
+          this.#anyQueue
+        )
       )
       this.#batchers.set(topic, batcher)
     }

@@ -1,6 +1,6 @@
 import { resolveGroup } from '../cluster/namespace.ts'
 import { badArgument } from '../errors.ts'
-import { type Compressor, compressorOf } from '../message/compression.ts'
+import { compressorOf } from '../message/compression.ts'
 import type { ClientOptions } from '../options.ts'
 import { checkOptions, integer, positive } from '../options.ts'
 
@@ -75,23 +75,9 @@ export interface ProducerOptions extends ClientOptions {
   newTopicQueues?: number
 }
 
-export interface ResolvedProducerOptions {
-  readonly group: string
-  readonly sendTimeoutMs: number
-  readonly retryWithinMs: number
-  readonly retries: number
-  readonly compressFromBytes: number
-  readonly compressor: Compressor
-  readonly sendLatencyFaultEnable: boolean
-  readonly messageBytesMax: number
-  readonly inFlightMax: number
-  readonly inFlightBytesMax: number
-  readonly waitsWhenFull: boolean
-  readonly batching: { messagesMax: number; bytesMax: number; lingerMs: number } | null
-  readonly newTopicQueues: number
-}
+export type ResolvedProducerOptions = Readonly<ReturnType<typeof resolveProducerOptions>>
 
-export function resolveProducerOptions(options: ProducerOptions): ResolvedProducerOptions {
+export function resolveProducerOptions(options: ProducerOptions) {
   checkOptions(options)
   const plain: string | undefined = options.producerGroup
   if (plain === undefined) throw badArgument('the option producerGroup is missing: name the group')
