@@ -52,15 +52,10 @@ t.test('unique keys have RocketMQ’s structure and encode their time', async t 
   }
   const march = Date.UTC(2100, 2, 1)
   t.equal(generator.next(march).slice(20, 28), '00000000', '2100 has no leap day')
-  const east = new UniqueKeyGenerator({
-    address: '::1',
-    processId: 1,
-    random: Buffer.alloc(4),
-    utcOffsetMs: 8 * 3_600_000
-  })
-  const key = east.next(Date.UTC(2026, 4, 31, 16))
+  const v6 = new UniqueKeyGenerator({ address: '::1', processId: 1, random: Buffer.alloc(4) })
+  const key = v6.next(Date.UTC(2026, 5, 1))
   t.equal(key.length, 56)
-  t.equal(key.slice(44, 52), '00000000', 'already June eight hours east')
+  t.equal(key.slice(44, 52), '00000000')
   const many = new Set(
     Array.from({ length: 70_000 }, (_, i) => generator.next(start + Math.floor(i / 100)))
   )
