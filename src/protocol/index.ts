@@ -35,11 +35,7 @@ export { readLong } from './hot/decimal.ts'
 export { InternTable } from './hot/internTable.ts'
 export { JobHeader } from './hot/jobHeader.ts'
 export { PullHeader, PullSysFlag, pullHeaderFromCommand, scanPullHeader } from './hot/pullHeader.ts'
-export {
-  PULL_RESPONSE_HEAD_BYTES_MAX,
-  type PullResponse,
-  PullResponseWriter
-} from './hot/pullResponse.ts'
+export * from './hot/pullResponse.ts'
 export { scanSendHeader } from './hot/scanSend.ts'
 export * from './hot/sendHeader.ts'
 export { type SendResponse, SendResponseWriter } from './hot/sendResponse.ts'
@@ -78,42 +74,7 @@ export * from './requests/sender.ts'
 export { NOT_COMMITTED_REMARK, ResponseCode, TransientRemark } from './responseCodes.ts'
 export * from './signature.ts'
 export * from './storedMessage.ts'
-export {
-  BORN_HOST_AT,
-  bornHostBytes,
-  getBodyCrc,
-  getBodyRange,
-  getBornTimestamp,
-  getFlag,
-  getMagic,
-  getPhysicalOffset,
-  getPreparedTransactionOffset,
-  getPropertiesRange,
-  getQueueId,
-  getQueueOffset,
-  getReconsumeTimes,
-  getStoreTimestamp,
-  getSysFlag,
-  getTopicRange,
-  getTotalSize,
-  isStoredMessage,
-  MAGIC_AT,
-  MAGIC_BLANK,
-  MAGIC_V1,
-  MAGIC_V2,
-  PHYSICAL_OFFSET_AT,
-  putPhysicalOffset,
-  putQueueOffset,
-  putReconsumeTimes,
-  QUEUE_ID_AT,
-  QUEUE_OFFSET_AT,
-  RESENT_MARK,
-  STORED_MESSAGE_FIXED_BYTES,
-  SYS_FLAG_AT,
-  storeHostAt,
-  storeHostBytes,
-  storeTimestampAt
-} from './storedMessageBytes.ts'
+export * from './storedMessageBytes.ts'
 export {
   featureProblem,
   hasPriorities,

@@ -468,7 +468,7 @@ t.test('properties files follow the rules of java.util.Properties', async t => {
     'bare',
     'a = 2'
   ].join('\r\n')
-  const { entries, lines } = parsePropertiesFile(text)
+  const { entries } = parsePropertiesFile(text)
   t.strictSame(
     [...entries].sort((a, b) => compareText(`${a}`, `${b}`)),
     [
@@ -483,8 +483,6 @@ t.test('properties files follow the rules of java.util.Properties', async t => {
       ['u', 'ä\n\t\\']
     ]
   )
-  t.equal(lines.get('a'), 13)
-  t.equal(lines.get('u'), 9)
   t.equal(
     parsePropertiesFile(Buffer.from('k=\xe4', 'latin1')).entries.get('k'),
     'ä',

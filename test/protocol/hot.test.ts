@@ -30,7 +30,7 @@ const recorded = recordedFrames()
 
 function sendFields(header: SendHeader): unknown {
   const { propertiesSource, propertiesAt, propertiesBytes, ...rest } = header
-  return { ...rest, oneway: header.oneway, properties: header.properties.toString('hex') }
+  return { ...rest, properties: header.properties.toString('hex') }
 }
 
 function requestsOf(...codes: number[]): { file: string; frame: Frame }[] {
@@ -105,7 +105,6 @@ t.test('a JSON send may have its keys in any order, blanks and all escapes', asy
         version: 317,
         opaque: -7,
         commandFlag: CommandFlag.oneway,
-        oneway: true,
         producerGroup: 'P',
         topic: 'T1',
         queueId: -1,

@@ -1,5 +1,14 @@
-import { type Bean, type BeanOf, bean } from '../json/bean.ts'
-import { boolean, enumeration, integer, list, mapOf, optional, text } from '../json/schema.ts'
+import { bean } from '../json/bean.ts'
+import {
+  boolean,
+  enumeration,
+  integer,
+  list,
+  mapOf,
+  type Of,
+  optional,
+  text
+} from '../json/schema.ts'
 import { OffsetWrapper, TopicOffset } from './consumption.ts'
 
 /**
@@ -12,7 +21,8 @@ const OffsetOption = bean('OffsetOption', {
   value: integer()
 })
 
-const liteSubscriptionFields = {
+/** @internal */
+export const LiteSubscription = bean('LiteSubscription', {
   action: enumeration(
     ['PARTIAL_ADD', 'PARTIAL_REMOVE', 'COMPLETE_ADD', 'COMPLETE_REMOVE'],
     'PARTIAL_ADD'
@@ -24,14 +34,9 @@ const liteSubscriptionFields = {
   liteTopicSet: list(text()),
   offsetOption: optional(OffsetOption),
   version: integer()
-}
+})
 /** A change of a client's lite topics (`LiteSubscriptionDTO`). */
-export interface LiteSubscription extends BeanOf<typeof liteSubscriptionFields> {}
-/** @internal */
-export const LiteSubscription: Bean<LiteSubscription> = bean(
-  'LiteSubscription',
-  liteSubscriptionFields
-)
+export type LiteSubscription = Of<typeof LiteSubscription>
 
 export const LiteSubscriptionCtlRequestBody = bean('LiteSubscriptionCtlRequestBody', {
   subscriptionSet: list(LiteSubscription)
@@ -80,15 +85,14 @@ export const LiteClientInfo = bean('LiteClientInfo', {
   liteTopicSet: list(text())
 })
 
-const lagFields = {
+/** Unread messages of a group in a lite topic (`LiteLagInfo`). */
+const LiteLag = bean('LiteLag', {
   liteTopic: text(),
   lagCount: integer(),
   /** Store time of the first unconsumed message, ms since 1970. */
   earliestUnconsumedTimestamp: integer()
-}
-/** Unread messages of a group in a lite topic (`LiteLagInfo`). */
-export interface LiteLag extends BeanOf<typeof lagFields> {}
-const LiteLag: Bean<LiteLag> = bean('LiteLag', lagFields)
+})
+export type LiteLag = Of<typeof LiteLag>
 
 export const LiteGroupInfo = bean('LiteGroupInfo', {
   group: text(),

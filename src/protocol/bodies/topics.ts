@@ -36,10 +36,7 @@ export interface TopicConfig extends BeanOf<typeof topicFields> {}
 /** @internal */
 export const TopicConfig: Bean<TopicConfig> = bean('TopicConfig', topicFields)
 
-/**
- * The logical queues of a static topic for which a broker group accepts writes, for routes (5.x).
- */
-export const TopicQueueMappingInfo = bean('TopicQueueMappingInfo', {
+const mappingFields = {
   bname: text(),
   currIdMap: integerMapOf(integer(), 'quoted'),
   dirty: boolean(),
@@ -47,7 +44,12 @@ export const TopicQueueMappingInfo = bean('TopicQueueMappingInfo', {
   scope: text('__global__'),
   topic: text(),
   totalQueues: integer()
-})
+}
+
+/**
+ * The logical queues of a static topic for which a broker group accepts writes, for routes (5.x).
+ */
+export const TopicQueueMappingInfo = bean('TopicQueueMappingInfo', mappingFields)
 export type TopicQueueMappingInfo = Of<typeof TopicQueueMappingInfo>
 
 export const LogicQueueMappingItem = bean('LogicQueueMappingItem', {
@@ -63,14 +65,8 @@ export const LogicQueueMappingItem = bean('LogicQueueMappingItem', {
 export type LogicQueueMappingItem = Of<typeof LogicQueueMappingItem>
 
 export const TopicQueueMappingDetail = bean('TopicQueueMappingDetail', {
-  bname: text(),
-  currIdMap: integerMapOf(integer(), 'quoted'),
-  dirty: boolean(),
-  epoch: integer(),
-  hostedQueues: integerMapOf(list(LogicQueueMappingItem), 'quoted'),
-  scope: text('__global__'),
-  topic: text(),
-  totalQueues: integer()
+  ...mappingFields,
+  hostedQueues: integerMapOf(list(LogicQueueMappingItem), 'quoted')
 })
 export type TopicQueueMappingDetail = Of<typeof TopicQueueMappingDetail>
 

@@ -8,8 +8,6 @@ export interface PropertiesFile {
    * space, as in Java.
    */
   entries: Map<string, string>
-  /** Line number, from 1, on which a key's entry begins; for error messages. */
-  lines: Map<string, number>
 }
 
 /**
@@ -19,13 +17,7 @@ export interface PropertiesFile {
  */
 export function parsePropertiesFile(content: Buffer | string): PropertiesFile {
   const parsed = new Properties(typeof content === 'string' ? content : content.toString('latin1'))
-  const entries = new Map<string, string>()
-  const lines = new Map<string, number>()
-  for (const property of parsed.getProperties()) {
-    entries.set(property.key, property.value)
-    lines.set(property.key, property.startingLineNumber)
-  }
-  return { entries, lines }
+  return { entries: new Map(parsed.getProperties().map(({ key, value }) => [key, value])) }
 }
 
 /** Formats a file: one entry a line, escaped, everything beyond ASCII as \uXXXX. */

@@ -28,8 +28,4 @@ export abstract class HotHeader {
   ): boolean
   /** Returns false if a required field is missing. */
   abstract complete(): boolean
-
-  get oneway(): boolean {
-    return (this.commandFlag & 2) !== 0
-  }
 }

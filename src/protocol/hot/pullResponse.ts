@@ -1,5 +1,5 @@
 import { putBytes, putInt16, putInt32 } from '../bytes.ts'
-import { CommandFlag, SerializeType } from '../frames/command.ts'
+import { type ClientVersion, CommandFlag, SerializeType } from '../frames/command.ts'
 import { languageName } from '../frames/languageCodes.ts'
 import { writeDecimal } from './decimal.ts'
 import { binaryKey, numberEntry } from './responseTemplate.ts'
@@ -19,11 +19,6 @@ export interface PullResponse {
   maxOffset: number
   /** Added to the messages' queue offsets by clients; null unless it is a static topic of 5.x. */
   offsetDelta: number | null
-}
-
-export interface PullResponseOptions {
-  version: number
-  language: number
 }
 
 /** Maximum size of a pull response's head. */
@@ -46,7 +41,7 @@ export class PullResponseWriter {
   readonly #jsonTail: Buffer
   readonly #remarks = new Map<string, { json: Buffer; utf8: Buffer }>()
 
-  constructor(options: PullResponseOptions) {
+  constructor(options: ClientVersion) {
     this.#version = options.version
     this.#language = options.language
     this.#jsonFlag = Buffer.from(

@@ -69,7 +69,7 @@ class Resolver {
 
   /** Resolves a key that refers to an entry of another map; the path then names the key. */
   #key(key: JsonValue, parents: JsonValue[]): JsonValue {
-    const path = typeof key === 'object' && key !== null ? referencePath(key) : null
+    const path = referencePath(key)
     if (path === null) return this.resolve(key, parents)
     return messageQueueOfText(segmentsOf(path).at(-1) ?? '') ?? this.#follow(path, parents, 0)
   }
@@ -86,7 +86,6 @@ class Resolver {
         value = value.entries.find(([key]) => textOfKey(key) === segment)?.[1] ?? null
       else value = value[segment] ?? null
     }
-    if (typeof value !== 'object' || value === null) return value
     const next = referencePath(value)
     if (next === null) return value
     return hops === HOPS_MAX ? null : this.#follow(next, parents, hops + 1)
@@ -94,13 +93,7 @@ class Resolver {
 }
 
 function referencePath(value: JsonValue): string | null {
-  if (
-    typeof value !== 'object' ||
-    value === null ||
-    Array.isArray(value) ||
-    value instanceof ObjectKeyed
-  )
-    return null
+  if (!isJsonObject(value)) return null
   const path = value['$ref']
   return typeof path === 'string' && Object.keys(value).length === 1 ? path : null
 }
@@ -127,8 +120,7 @@ function segmentsOf(path: string): string[] {
  * queueId=0]`.
  */
 function textOfKey(key: JsonValue): string {
-  if (typeof key !== 'object' || key === null || Array.isArray(key) || key instanceof ObjectKeyed)
-    return String(key)
+  if (!isJsonObject(key)) return String(key)
   return `MessageQueue [topic=${String(key['topic'])}, brokerName=${String(key['brokerName'])}, queueId=${String(key['queueId'])}]`
 }
 
@@ -137,4 +129,9 @@ function messageQueueOfText(text: string): JsonObject | null {
   return parts === null
     ? null
     : { topic: parts[1]!, brokerName: parts[2]!, queueId: Number(parts[3]) }
+}
+
+function isJsonObject(value: JsonValue): value is JsonObject {
+  if (typeof value !== 'object' || value === null) return false
+  return !Array.isArray(value) && !(value instanceof ObjectKeyed)
 }

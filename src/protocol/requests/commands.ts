@@ -109,10 +109,9 @@ export function typedRequest<C extends RequestCode>(
 /** Returns the header of a response to the request `code`. */
 export function responseHeader<C extends RequestCode>(
   code: C,
-  { extFields }: Pick<RemotingCommand, 'extFields'>,
-  error = badField
+  { extFields }: Pick<RemotingCommand, 'extFields'>
 ): ResponseHeaderOf<C> {
-  return declarations.get(code)!.readResponse(extFields, error) as ResponseHeaderOf<C>
+  return declarations.get(code)!.readResponse(extFields, badField) as ResponseHeaderOf<C>
 }
 
 /** Returns a field's unparsed text. If the code is not known, any declared name is accepted. */

@@ -1,6 +1,6 @@
 /** Requests about the states of a topic's messages (docs/guides/node/jobs.md). */
-import { type Bean, type BeanOf, bean } from '../../json/bean.ts'
-import { boolean, integer, list, text } from '../../json/schema.ts'
+import { type BeanOf, bean } from '../../json/bean.ts'
+import { boolean, integer, list, type Of, text } from '../../json/schema.ts'
 
 /** Maximum `limit` of GET_JOB_SUMMARY and LIST_QUEUED_JOBS. */
 export const PENDING_LIST_MAX = 1_000
@@ -18,7 +18,8 @@ const pendingFields = {
 /** @internal */
 export interface PendingEntry extends BeanOf<typeof pendingFields> {}
 
-const summaryFields = {
+/** @internal */
+export const JobSummary = bean('JobSummary', {
   waiting: integer(),
   delayed: integer(),
   running: integer(),
@@ -30,11 +31,9 @@ const summaryFields = {
   unread: integer(),
   /** False if the broker has more pending messages than it inspects. */
   isComplete: boolean()
-}
+})
 /** @internal */
-export interface JobSummary extends BeanOf<typeof summaryFields> {}
-/** @internal */
-export const JobSummary: Bean<JobSummary> = bean('JobSummary', summaryFields)
+export type JobSummary = Of<typeof JobSummary>
 
 /** Its `dueAtMs` is the store time. */
 const queuedFields = {
@@ -47,15 +46,14 @@ const queuedFields = {
 /** @internal */
 export interface QueuedEntry extends BeanOf<typeof queuedFields> {}
 
-const queuedListFields = {
+/** @internal */
+export const QueuedList = bean('QueuedList', {
   /** In the order of the log. */
   messages: list(bean('QueuedEntry', queuedFields)),
   /** `afterPosition` of the request that continues this one; -1 at the end. */
   next: integer(-1),
   /** As in `JobSummary`. If there are any, nothing is listed yet. */
   unread: integer()
-}
+})
 /** @internal */
-export interface QueuedList extends BeanOf<typeof queuedListFields> {}
-/** @internal */
-export const QueuedList: Bean<QueuedList> = bean('QueuedList', queuedListFields)
+export type QueuedList = Of<typeof QueuedList>

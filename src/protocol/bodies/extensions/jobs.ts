@@ -1,6 +1,6 @@
 /** Job queue requests (docs/guides/node/scheduling.md). Clients send them to the leader. */
-import { type Bean, type BeanOf, bean } from '../../json/bean.ts'
-import { boolean, enumeration, integer, list, text } from '../../json/schema.ts'
+import { bean } from '../../json/bean.ts'
+import { boolean, enumeration, integer, list, type Of, text } from '../../json/schema.ts'
 
 /** Maximum number of messages in a COMPLETE_MESSAGE or COMPLETE_MESSAGES. */
 export const COMPLETION_SENDS_MAX = 1_000
@@ -44,13 +44,12 @@ const jobFields = {
   /** Whether its ticks are skipped, because that account may no longer publish to the topic. */
   isSuspended: boolean()
 }
-const jobListFields = {
+export const RepeatingJobList = bean('RepeatingJobList', {
   jobs: list(bean('RepeatingJob', jobFields)),
   /** Value of the field `after` for the next page; empty on the last one. */
   next: text()
-}
-export interface RepeatingJobList extends BeanOf<typeof jobListFields> {}
-export const RepeatingJobList: Bean<RepeatingJobList> = bean('RepeatingJobList', jobListFields)
+})
+export type RepeatingJobList = Of<typeof RepeatingJobList>
 
 const waitingFields = {
   messageId: text(),
@@ -61,9 +60,10 @@ const waitingFields = {
   offsetMessageId: text(),
   isCancelled: boolean()
 }
-const waitingListFields = { messages: list(bean('WaitingMessage', waitingFields)) }
-export interface WaitingList extends BeanOf<typeof waitingListFields> {}
-export const WaitingList: Bean<WaitingList> = bean('WaitingList', waitingListFields)
+export const WaitingList = bean('WaitingList', {
+  messages: list(bean('WaitingMessage', waitingFields))
+})
+export type WaitingList = Of<typeof WaitingList>
 
 const cancelFields = {
   messageId: text(),
@@ -73,19 +73,17 @@ const cancelFields = {
   /** Why it is not `cancelled`; otherwise empty. */
   reason: text()
 }
-const cancelListFields = {
+export const CancelList = bean('CancelList', {
   messages: list(bean('Cancellation', cancelFields)),
   /** The `after` of the request that continues this one; empty if none is needed. */
   next: text()
-}
-export interface CancelList extends BeanOf<typeof cancelListFields> {}
-export const CancelList: Bean<CancelList> = bean('CancelList', cancelListFields)
+})
+export type CancelList = Of<typeof CancelList>
 
-const readOffsetsFields = {
+export const ReadOffsets = bean('ReadOffsets', {
   /** How long the member has been tracking reads, ms. */
   countedMs: integer(),
   /** For each queue of the topic, the offset after the last message that the member delivered. */
   queues: list(bean('ReadOffset', { queueId: integer(), offset: integer() }))
-}
-export interface ReadOffsets extends BeanOf<typeof readOffsetsFields> {}
-export const ReadOffsets: Bean<ReadOffsets> = bean('ReadOffsets', readOffsetsFields)
+})
+export type ReadOffsets = Of<typeof ReadOffsets>

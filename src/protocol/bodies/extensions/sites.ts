@@ -1,7 +1,8 @@
-import { type Bean, type BeanOf, bean } from '../../json/bean.ts'
-import { boolean, integer, list, mapOf, text } from '../../json/schema.ts'
+import { bean } from '../../json/bean.ts'
+import { boolean, integer, list, mapOf, type Of, text } from '../../json/schema.ts'
 
-const forkFields = {
+/** The point in the log at which a slave continued without its group. @internal */
+const Fork = bean('Fork', {
   /** Id of the log from which the failover forked. */
   logId: text(),
   /** The slave's last entry of that log, and the last one that it knew to be committed. */
@@ -10,12 +11,11 @@ const forkFields = {
   commitIndex: integer(),
   /** Proves that the slave had the key of that log's members. */
   proof: text()
-}
-/** The point in the log at which a slave continued without its group. @internal */
-export interface Fork extends BeanOf<typeof forkFields> {}
-const Fork: Bean<Fork> = bean('Fork', forkFields)
+})
+export type Fork = Of<typeof Fork>
 
-const quarantinedFields = {
+/** A store that a member quarantined after a failover to another site. @internal */
+const QuarantinedStore = bean('SetAside', {
   directory: text(),
   /** Messages that only this store has, by topic. */
   messages: mapOf(integer()),
@@ -24,12 +24,11 @@ const quarantinedFields = {
   lastMs: integer(),
   /** Whether there were more, which retention has deleted or which cannot be read. */
   isPartial: boolean()
-}
-/** A store that a member quarantined after a failover to another site. @internal */
-export interface QuarantinedStore extends BeanOf<typeof quarantinedFields> {}
-const QuarantinedStore: Bean<QuarantinedStore> = bean('SetAside', quarantinedFields)
+})
+export type QuarantinedStore = Of<typeof QuarantinedStore>
 
-const siteStatusFields = {
+/** Response to SITE_STATUS (710011). @internal */
+export const SiteStatusBody = bean('SiteStatusBody', {
   logId: text(),
   /** Ids of the members in this broker's site: its dLegerPeers, or itself. */
   ids: list(text()),
@@ -42,13 +41,12 @@ const siteStatusFields = {
   forks: list(Fork),
   /** Quarantined stores that are still on this broker's disk, newest last. */
   setAside: list(QuarantinedStore)
-}
+})
 /** A broker's role in failovers between sites. @internal */
-export interface SiteStatusBody extends BeanOf<typeof siteStatusFields> {}
-/** Response to SITE_STATUS (710011). @internal */
-export const SiteStatusBody: Bean<SiteStatusBody> = bean('SiteStatusBody', siteStatusFields)
+export type SiteStatusBody = Of<typeof SiteStatusBody>
 
-const siteFileFields = {
+/** @internal */
+export const SiteFileBody = bean('SiteFileBody', {
   forks: list(Fork),
   setAside: list(QuarantinedStore),
   /**
@@ -68,11 +66,9 @@ const siteFileFields = {
   restoredMembers: integer(),
   /** Whether the store is from a backup, and has not asked the other groups for changes yet. */
   isOutdated: boolean()
-}
+})
 /** Content of a broker's file `sites.json`. @internal */
-export interface SiteFileBody extends BeanOf<typeof siteFileFields> {}
-/** @internal */
-export const SiteFileBody: Bean<SiteFileBody> = bean('SiteFileBody', siteFileFields)
+export type SiteFileBody = Of<typeof SiteFileBody>
 
 /** Describes the messages of a quarantined store, such as `3 messages (Orders 2, …)`. */
 export function quarantinedText(store: Pick<QuarantinedStore, 'messages' | 'isPartial'>): string {
