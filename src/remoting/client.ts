@@ -17,7 +17,6 @@ import {
 import { SocketConnection } from './connection.ts'
 import { Endpoint } from './endpoint.ts'
 import { RemotingError } from './errors.ts'
-import { PromiseReceiver } from './invocation.ts'
 import { clientLimits, inputLimit, type RemotingLimits } from './limits.ts'
 import type {
   CloseListener,
@@ -129,7 +128,7 @@ export class RemotingClient {
         resolve(response)
       }
       const receive = known && declarations.get(command.code)?.routes ? learn : resolve
-      this.call(address, command, timeout, new PromiseReceiver(receive, reject))
+      this.call(address, command, timeout, { responded: receive, failed: reject })
     })
   }
 

@@ -23,7 +23,7 @@ import { dispatch, encodeResponse } from './dispatch.ts'
 import type { Endpoint } from './endpoint.ts'
 import { RemotingError } from './errors.ts'
 import { InputQueue } from './input.ts'
-import { Invocations, PromiseReceiver } from './invocation.ts'
+import { Invocations } from './invocation.ts'
 import { OutputBuffer } from './output.ts'
 import { lengthOf, overloadError, sizeError } from './requestLimits.ts'
 import { ReservedOutput } from './reservedOutput.ts'
@@ -67,6 +67,7 @@ export class SocketConnection implements OwnedConnection {
   isRelayed: boolean = false
   localHost: string
   readonly localPort: number | undefined
+  connected: boolean
   closed = false
   thinkTimeMs = 0
   attachment: unknown = null
@@ -86,7 +87,6 @@ export class SocketConnection implements OwnedConnection {
   readonly #output: OutputBuffer
   #reserved: ReservedOutput | null = null
   #remoteHostBytes: Buffer | null = null
-  #connected: boolean
   #flushScheduled = false
   /** Monotonic time of the last output, ms. */
   #flushedMs: number
@@ -112,7 +112,7 @@ export class SocketConnection implements OwnedConnection {
     this.#input = new InputQueue(endpoint, this)
     this.#output = new OutputBuffer(endpoint.pool)
     this.activeTick = endpoint.wheel.now
-    this.#connected = connectedTo === null
+    this.connected = connectedTo === null
     this.remoteHost = socket.remoteAddress
     this.remotePort = socket.remotePort
     this.localHost = socket.localAddress
@@ -127,10 +127,6 @@ export class SocketConnection implements OwnedConnection {
     socket.onDrain(() => this.#drained())
     socket.onClose(error => this.#ended(error))
     if (connectedTo !== null) socket.onConnect(() => this.#established())
-  }
-
-  get connected(): boolean {
-    return this.#connected
   }
 
   get accountedInputBytes(): number {
@@ -166,7 +162,6 @@ export class SocketConnection implements OwnedConnection {
     else {
       this.#record?.responded(request.opaque)
       this.#endpoint.rateLimitedLog.warn(
-        this.#endpoint.clock.monotonicMs(),
         'LMQ7060: A rejection is not sent, because the client would misread it',
         { code: request.code, remote: this.remoteAddress, reason: reply.remark }
       )
@@ -192,11 +187,10 @@ export class SocketConnection implements OwnedConnection {
       return
     }
     const remark = `the response has ${bytes} bytes, limit ${this.#endpoint.limits.frameBytesMax}`
-    this.#endpoint.rateLimitedLog.warn(
-      this.#endpoint.clock.monotonicMs(),
-      'LMQ7036: Response too large',
-      { remote: this.remoteAddress, bytes }
-    )
+    this.#endpoint.rateLimitedLog.warn('LMQ7036: Response too large', {
+      remote: this.remoteAddress,
+      bytes
+    })
     this.respond(request, response(ResponseCode.SYSTEM_ERROR, remark))
   }
 
@@ -235,7 +229,7 @@ export class SocketConnection implements OwnedConnection {
 
   invoke(command: RemotingCommand, timeoutMs: number): Promise<RemotingCommand> {
     return new Promise((resolve, reject) => {
-      this.call(command, timeoutMs, new PromiseReceiver(resolve, reject))
+      this.call(command, timeoutMs, { responded: resolve, failed: reject })
     })
   }
 
@@ -294,17 +288,16 @@ export class SocketConnection implements OwnedConnection {
 
   drop(reason: string): void {
     if (this.closed) return
-    this.#endpoint.rateLimitedLog.warn(
-      this.#endpoint.clock.monotonicMs(),
-      'LMQ7037: Connection dropped',
-      { remote: this.remoteAddress, reason }
-    )
+    this.#endpoint.rateLimitedLog.warn('LMQ7037: Connection dropped', {
+      remote: this.remoteAddress,
+      reason
+    })
     this.close(reason)
   }
 
   end(reason: string): void {
     if (this.closed) return
-    if (!this.#connected) {
+    if (!this.connected) {
       this.close(reason)
       return
     }
@@ -324,7 +317,7 @@ export class SocketConnection implements OwnedConnection {
 
   flush(): void {
     this.#flushScheduled = false
-    if (this.closed || !this.#connected) return
+    if (this.closed || !this.connected) return
     if (this.#output.pendingBytes > 0) {
       this.#flushedMs = this.#endpoint.clock.monotonicMs()
       this.#write(true)
@@ -337,7 +330,7 @@ export class SocketConnection implements OwnedConnection {
   sweep(): void {
     if (this.closed) return
     const { limits, wheel } = this.#endpoint
-    if (this.#connected) {
+    if (this.connected) {
       this.#checkSocket()
       const stall = this.outputStall
       const unsent = this.#socketBytes
@@ -361,7 +354,7 @@ export class SocketConnection implements OwnedConnection {
 
   #established(): void {
     if (this.closed) return
-    this.#connected = true
+    this.connected = true
     this.remoteHost = this.#socket.remoteAddress
     this.remotePort = this.#socket.remotePort
     this.localHost = this.#socket.localAddress
@@ -385,12 +378,12 @@ export class SocketConnection implements OwnedConnection {
       return
     }
     const { outputPauseBytes, outputMaxBytes } = this.#endpoint.limits
-    if (this.#output.pendingBytes > outputPauseBytes && this.#connected) {
+    if (this.#output.pendingBytes > outputPauseBytes && this.connected) {
       // With much output in one tick, flush before checking the limit.
       this.#write(endsFrame)
       this.#checkSocket()
     }
-    if (this.bufferedBytes > outputMaxBytes && this.#connected) {
+    if (this.bufferedBytes > outputMaxBytes && this.connected) {
       this.drop(`${this.bufferedBytes} bytes of output pending, limit ${outputMaxBytes}`)
       return
     }
@@ -520,7 +513,7 @@ export class SocketConnection implements OwnedConnection {
     this.accountedOutputBytes = 0
     this.#socketBytes = 0
     if (output !== 0) this.#endpoint.outputChanged(-output)
-    const code = this.#connected ? 'LMQ_CONNECTION_CLOSED' : 'LMQ_CONNECT_FAILED'
+    const code = this.connected ? 'LMQ_CONNECTION_CLOSED' : 'LMQ_CONNECT_FAILED'
     const message = `${this.remoteAddress}: ${reason}`
     this.invocations.fail(new RemotingError(code, message, error ?? undefined))
     this.#endpoint.closed(this, reason)

@@ -82,14 +82,14 @@ function handleRequest(
  * error is ours.
  */
 function respondWithError(
-  { rateLimitedLog, clock }: Endpoint,
+  { rateLimitedLog }: Endpoint,
   connection: OwnedConnection,
   request: RequestHead & { readonly code: number },
   error: unknown
 ): void {
   const message = reasonOf(error)
   if (!(error instanceof ProtocolError)) {
-    rateLimitedLog.warn(clock.monotonicMs(), 'LMQ7038: Request handler failed', {
+    rateLimitedLog.warn('LMQ7038: Request handler failed', {
       code: request.code,
       remote: connection.remoteAddress,
       error: error instanceof Error ? (error.stack ?? message) : message

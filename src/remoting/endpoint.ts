@@ -1,6 +1,6 @@
 import type { Clock, Logger } from '../platform/index.ts'
 import type { safeResponse } from '../protocol/index.ts'
-import { BoundedLog } from './boundedLog.ts'
+import { boundedLog } from './boundedLog.ts'
 import { SharedResources } from './common.ts'
 import type { DeadlineWheel } from './deadlines.ts'
 import { InputBudget, SMALL_READ_BYTES } from './inputBudget.ts'
@@ -31,7 +31,7 @@ export class Endpoint {
   isQuiesced = false
   readonly limits: RemotingLimits
   /** Logger for events that peers can cause at will. */
-  readonly rateLimitedLog: BoundedLog
+  readonly rateLimitedLog: Logger
   readonly pool: ChunkPool
   readonly received: Buffer
   /** The beginning of `received`. */
@@ -70,7 +70,7 @@ export class Endpoint {
     this.clock = clock
     this.logger = logger
     this.limits = limits
-    this.rateLimitedLog = new BoundedLog(logger)
+    this.rateLimitedLog = boundedLog(clock, logger)
   }
 
   /** Output that waits on all connections, as last counted. */

@@ -112,21 +112,3 @@ export class Invocations {
     return receiver
   }
 }
-
-export class PromiseReceiver implements ResponseReceiver {
-  readonly #resolve: (response: RemotingCommand) => void
-  readonly #reject: (error: Error) => void
-
-  constructor(resolve: (response: RemotingCommand) => void, reject: (error: Error) => void) {
-    this.#resolve = resolve
-    this.#reject = reject
-  }
-
-  responded(response: RemotingCommand): void {
-    this.#resolve(response)
-  }
-
-  failed(error: Error): void {
-    this.#reject(error)
-  }
-}

@@ -7,7 +7,7 @@ import {
   type Timer
 } from '../platform/index.ts'
 import { fieldText, isTemporary, type RemotingCommand, ResponseCode } from '../protocol/index.ts'
-import { BoundedLog } from './boundedLog.ts'
+import { boundedLog } from './boundedLog.ts'
 import { fieldBytes, tryReserveRelayed } from './relayMemory.ts'
 import type { Connection } from './types.ts'
 
@@ -41,7 +41,7 @@ interface SendBack {
  */
 export class KeptSendBacks {
   readonly #platform: Pick<Platform, 'clock' | 'memory'>
-  readonly #log: BoundedLog
+  readonly #log: Logger
   /** By consumer group, and by account and message. */
   readonly #groups = new Map<string, Map<string, SendBack>>()
   readonly #timers = new Map<string, Timer>()
@@ -49,7 +49,7 @@ export class KeptSendBacks {
 
   constructor(platform: Pick<Platform, 'clock' | 'memory'>, logger: Logger) {
     this.#platform = platform
-    this.#log = new BoundedLog(logger)
+    this.#log = boundedLog(platform.clock, logger)
   }
 
   get isEmpty(): boolean {
@@ -102,7 +102,6 @@ export class KeptSendBacks {
     const kept = getOrInsert(this.#groups, group, () => new Map<string, SendBack>())
     kept.set(key, { request, connection, attempt, failedAt, memory })
     this.#log.warn(
-      this.#platform.clock.monotonicMs(),
       'LMQ7061: A send-back is kept until it can be stored',
       logFields(request, reply.remark)
     )
@@ -153,7 +152,6 @@ export class KeptSendBacks {
 
   #reportLost(request: RemotingCommand, reason: string | null): void {
     this.#log.warn(
-      this.#platform.clock.monotonicMs(),
       'LMQ7062: A send-back has failed, and its client may not retry',
       logFields(request, reason)
     )

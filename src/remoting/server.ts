@@ -222,7 +222,7 @@ export class RemotingServer {
   }
 
   #accept(socket: Socket): void {
-    const { limits, connections, rateLimitedLog, clock } = this.#endpoint
+    const { limits, connections, rateLimitedLog } = this.#endpoint
     if (socket.remoteAddress === '') {
       // The connection was reset before it was accepted. No client awaits responses, and its
       // requests must have no effect.
@@ -231,14 +231,10 @@ export class RemotingServer {
     }
     if (this.#stopping || (connections.size >= limits.connectionsMax && !this.#evictFor(socket))) {
       if (!this.#stopping) {
-        rateLimitedLog.warn(
-          clock.monotonicMs(),
-          'LMQ7041: Connection rejected: too many connections',
-          {
-            remote: `${socket.remoteAddress}:${socket.remotePort}`,
-            connectionsMax: limits.connectionsMax
-          }
-        )
+        rateLimitedLog.warn('LMQ7041: Connection rejected: too many connections', {
+          remote: `${socket.remoteAddress}:${socket.remotePort}`,
+          connectionsMax: limits.connectionsMax
+        })
       }
       socket.destroy()
       return

@@ -14,14 +14,23 @@ const LINES_MAX = 5_000
 export class BoundedLogger implements Logger {
   readonly #target: Logger
   readonly #clock: Clock
+  readonly #linesMax: number
+  readonly #onDropped: (count: number) => void
   readonly #lines = new Map<string, number>()
   #totalLines = 0
   #suppressed = 0
   #windowStartMs = Number.NEGATIVE_INFINITY
 
-  constructor(target: Logger, clock: Clock) {
+  constructor(
+    target: Logger,
+    clock: Clock,
+    linesMax = LINES_MAX,
+    onDropped = (count: number) => target.warn('LMQ7028: Log lines dropped: too many', { count })
+  ) {
     this.#target = target
     this.#clock = clock
+    this.#linesMax = linesMax
+    this.#onDropped = onDropped
   }
 
   debug(message: string, fields?: LogFields): void {
@@ -43,13 +52,9 @@ export class BoundedLogger implements Logger {
   #passes(message: string): boolean {
     const nowMs = this.#clock.monotonicMs()
     if (nowMs - this.#windowStartMs >= WINDOW_MS) this.#nextWindow(nowMs)
-    // The limit of lines bounds the map too.
-    if (this.#totalLines >= LINES_MAX) {
-      this.#suppressed += 1
-      return false
-    }
     const lines = this.#lines.get(message) ?? 0
-    if (lines >= LINES_PER_MESSAGE_MAX) {
+    // The limit of lines bounds the map too.
+    if (this.#totalLines >= this.#linesMax || lines >= LINES_PER_MESSAGE_MAX) {
       this.#suppressed += 1
       return false
     }
@@ -59,8 +64,7 @@ export class BoundedLogger implements Logger {
   }
 
   #nextWindow(nowMs: number): void {
-    if (this.#suppressed > 0)
-      this.#target.warn('LMQ7028: Log lines dropped: too many', { count: this.#suppressed })
+    if (this.#suppressed > 0) this.#onDropped(this.#suppressed)
     this.#windowStartMs = nowMs
     this.#lines.clear()
     this.#totalLines = 0
