@@ -27,13 +27,7 @@ export { listenForWebSockets } from './http/webSockets.ts'
 export { type LogFields, type Logger, silentLogger } from './logger.ts'
 export { BoundedLogger } from './logging/boundedLogger.ts'
 export { bytesText } from './logging/bytesText.ts'
-export {
-  LOG_FORMATS,
-  LOG_LEVELS,
-  type LogFormat,
-  Logging,
-  type LogLevel
-} from './logging/logging.ts'
+export * from './logging/logging.ts'
 export { LogOnce, LogThrottle } from './logging/logOnce.ts'
 export { isConnectionReset, reasonOf } from './logging/reasonOf.ts'
 export { RecentWarnings } from './logging/recentWarnings.ts'
@@ -44,16 +38,7 @@ export * from './memory/memoryBudget.ts'
 export { MemoryShare } from './memory/memoryShare.ts'
 export { MemoryReservation } from './memory/reservation.ts'
 export { StallDetector } from './memory/stallDetector.ts'
-export {
-  type BrokerAddresses,
-  type ConnectOptions,
-  type Listener,
-  type ListenOptions,
-  type Network,
-  type Socket,
-  withClientTls,
-  withTls
-} from './network.ts'
+export * from './network.ts'
 export * from './platform.ts'
 export { endProcess } from './process/endProcess.ts'
 export { environment, setEnvironmentDefault } from './process/environment.ts'
@@ -93,14 +78,6 @@ export { Stalls } from './time/stalls.ts'
 export { TooMuchWorkError, withCpuLimit } from './time/within.ts'
 export type { KeyAndCertificate } from './tls/certificate.ts'
 export { checkTls } from './tls/encryption.ts'
-export {
-  authorityIds,
-  checkCertificate,
-  expiryOf,
-  issueCertificate,
-  makeAuthority,
-  readCertificates,
-  writeMemberCertificates
-} from './tls/memberCertificates.ts'
+export * from './tls/memberCertificates.ts'
 export * from './tls/tls.ts'
 export { isTlsError } from './tls/tlsError.ts'

@@ -1,3 +1,4 @@
+import type { Stats } from 'node:fs'
 import fs from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import process from 'node:process'
@@ -40,16 +41,11 @@ export function chownAdvice(directory: string): string {
   return `make this user the owner of the store. As root, run "mkdir -p ${directory} && chown -R ${user} ${directory}"`
 }
 
-interface Owner {
-  readonly uid: number
-  readonly gid: number
-}
-
-function ownerOf(path: string): Promise<Owner | null> {
+function ownerOf(path: string): Promise<Stats | null> {
   return fs.stat(path).catch(() => null)
 }
 
-async function chownTree(path: string, owner: Owner): Promise<void> {
+async function chownTree(path: string, owner: Stats): Promise<void> {
   const info = await fs.lstat(path).catch(() => null)
   if (info === null) return
   if (info.isDirectory())

@@ -25,3 +25,9 @@ export function fileProblem(
     return `Expected a directory at ${path}, found something else`
   return null
 }
+
+/** Returns null for the error of a missing file, and throws any other. */
+export function nullIfMissing(error: unknown): null {
+  if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null
+  throw error
+}

@@ -1,6 +1,7 @@
 import fs from 'node:fs/promises'
 import { join } from 'node:path'
 import process from 'node:process'
+import { nullIfMissing } from './fileProblem.ts'
 
 /** Permissions of the group and of all others. */
 const OTHERS = 0o077
@@ -31,10 +32,8 @@ export async function restrictToOwner(
 }
 
 /** Skips a file that its running owner has renamed or deleted meanwhile. */
-function restrict(path: string): Promise<void> {
-  return restrictExisting(path).catch((error: NodeJS.ErrnoException) => {
-    if (error.code !== 'ENOENT') throw error
-  })
+async function restrict(path: string): Promise<void> {
+  await restrictExisting(path).catch(nullIfMissing)
 }
 
 async function restrictExisting(path: string): Promise<void> {

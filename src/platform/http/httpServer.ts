@@ -2,7 +2,7 @@ import http from 'node:http'
 import { reasonOf } from '../logging/reasonOf.ts'
 import type { Listener } from '../network.ts'
 import { unmapIpv4 } from '../network.ts'
-import { openPort } from '../sockets/openPort.ts'
+import { openHttpPort } from '../sockets/openPort.ts'
 
 export interface HttpServerOptions {
   /** IP address or host name; undefined for all. */
@@ -21,23 +21,15 @@ export interface HttpServerOptions {
  */
 export async function serveHttp(options: HttpServerOptions): Promise<Listener> {
   const { getRequestListener } = await import('@hono/node-server')
-  const handle = (
-    request: Request,
-    { socket }: Pick<http.IncomingMessage, 'socket'>
-  ): Response | Promise<Response> => options.handle(request, unmapIpv4(socket.remoteAddress))
   const server = http.createServer(
-    getRequestListener((request, { incoming }) => handle(request, incoming), {
-      overrideGlobalObjects: false,
-      errorHandler: error => new Response(reasonOf(error), { status: 500 })
-    })
+    getRequestListener(
+      (request, { incoming }) => options.handle(request, unmapIpv4(incoming.socket.remoteAddress)),
+      {
+        overrideGlobalObjects: false,
+        errorHandler: error => new Response(reasonOf(error), { status: 500 })
+      }
+    )
   )
   server.maxConnections = options.connectionsMax
-  const listener = await openPort(server, options, null)
-  return {
-    port: listener.port,
-    close: () => {
-      server.closeAllConnections()
-      return listener.close()
-    }
-  }
+  return openHttpPort(server, options)
 }

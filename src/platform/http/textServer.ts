@@ -3,7 +3,7 @@ import { promisify } from 'node:util'
 import { gzip } from 'node:zlib'
 import { reasonOf } from '../logging/reasonOf.ts'
 import type { Listener } from '../network.ts'
-import { openPort } from '../sockets/openPort.ts'
+import { openHttpPort } from '../sockets/openPort.ts'
 
 const gzipped = promisify(gzip)
 /** Further connections are closed at once. */
@@ -44,14 +44,7 @@ export async function serveText(options: TextServerOptions): Promise<Listener> {
   })
   server.maxConnections = CONNECTIONS_MAX
   server.requestTimeout = REQUEST_TIMEOUT_MS
-  const listener = await openPort(server, options, null)
-  return {
-    port: listener.port,
-    close: () => {
-      server.closeAllConnections()
-      return listener.close()
-    }
-  }
+  return openHttpPort(server, options)
 }
 
 async function send(

@@ -1,6 +1,7 @@
 import fs from 'node:fs'
 import { open, rename, rm, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
+import { nullIfMissing } from '../files/fileProblem.ts'
 import { makeDirectory } from '../files/makeDirectory.ts'
 import type { LogTarget } from './logWriter.ts'
 
@@ -66,11 +67,6 @@ export class LogFile implements LogTarget {
   #older(age: number): string {
     return age === 0 ? this.#path : this.#path.replace(/\.log$/, `${age}.log`)
   }
-}
-
-function nullIfMissing(error: NodeJS.ErrnoException): null {
-  if (error.code === 'ENOENT') return null
-  throw error
 }
 
 /**

@@ -5,6 +5,7 @@ import { getOrInsert } from '../collections/getOrInsert.ts'
 import { makeDirectoryNow } from '../files/makeDirectory.ts'
 import type { LogFields, Logger } from '../logger.ts'
 import { realClock } from '../real/realClock.ts'
+import { settlesWithin } from '../time/pause.ts'
 import { BoundedLogger } from './boundedLogger.ts'
 import { consoleTarget, LogFile } from './logFile.ts'
 import { LogWriter, type LogWriterOptions } from './logWriter.ts'
@@ -78,12 +79,7 @@ export class Logging {
   /** Resolves when everything is written, after 2 s at the latest. */
   async close(): Promise<void> {
     const writers = [...this.#files.values(), ...(this.#console === null ? [] : [this.#console])]
-    let timer: NodeJS.Timeout | undefined
-    const late = new Promise<void>(resolve => {
-      timer = setTimeout(resolve, CLOSE_MS)
-    })
-    await Promise.race([Promise.allSettled(writers.map(writer => writer.close())), late])
-    clearTimeout(timer)
+    await settlesWithin(realClock, CLOSE_MS, Promise.allSettled(writers.map(each => each.close())))
   }
 
   /** Writes buffered lines synchronously, for a process that dies in this tick. */

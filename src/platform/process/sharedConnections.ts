@@ -3,7 +3,7 @@ import { ConnectionRecord, RECORD_BYTES } from '../sockets/connectionRecord.ts'
 import type { ReceiveBuffer } from '../sockets/receiveBuffer.ts'
 import { loadStreamPositions } from '../sockets/streamPositions.ts'
 import type { Supervisor } from './supervision.ts'
-import { systemFunction } from './systemFunction.ts'
+import { type SystemCall, systemFunction } from './systemFunction.ts'
 
 /**
  * Gives the supervisor a copy of the socket until it closes. Returns null if that fails, and
@@ -21,8 +21,6 @@ const MFD_CLOEXEC = 1
 const PROT_READ_WRITE = 3
 const MAP_SHARED = 1
 const MAP_FAILED = -1
-
-type SystemCall = (...args: unknown[]) => number
 
 let loading: Promise<ShareConnection | null> | undefined
 

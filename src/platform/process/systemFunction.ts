@@ -19,3 +19,5 @@ export async function linuxFunction<F>(declaration: string): Promise<F | null> {
   const isKnown = process.platform === 'linux' && ['x64', 'arm64'].includes(process.arch)
   return isKnown ? await systemFunction<F>(declaration) : null
 }
+
+export type SystemCall = (...args: unknown[]) => number

@@ -3,6 +3,7 @@ import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import type { Disk, DiskFile, DiskSpace, FileInfo } from '../disk.ts'
 import { loadNativeCrc32 } from '../files/checksum.ts'
+import { nullIfMissing } from '../files/fileProblem.ts'
 import { makeDirectory } from '../files/makeDirectory.ts'
 import { SPAN_BYTES_MAX, type SpanRead, type SpanResult } from '../files/spans.ts'
 import type { Logger } from '../logger.ts'
@@ -220,29 +221,21 @@ class RealFile implements DiskFile {
   async truncate(length: number): Promise<void> {
     const direct = await this.#direct
     direct?.clearCache()
-    await new Promise<void>((resolve, reject) =>
-      fs.ftruncate(this.#descriptor, length, error => (error ? reject(error) : resolve()))
-    )
+    await promisify(fs.ftruncate)(this.#descriptor, length)
   }
 
-  size(): Promise<number> {
-    return new Promise((resolve, reject) =>
-      fs.fstat(this.#descriptor, (error, stats) => (error ? reject(error) : resolve(stats.size)))
-    )
+  async size(): Promise<number> {
+    return (await promisify(fs.fstat)(this.#descriptor)).size
   }
 
   async hasName(): Promise<boolean> {
     const open = await promisify(fs.fstat)(this.#descriptor, { bigint: true })
-    try {
-      const named = await fs.promises.stat(this.path, { bigint: true })
-      return named.ino === open.ino && named.dev === open.dev
-    } catch (error) {
-      if (isMissing(error)) return false
-      throw error
-    }
+    const named = await fs.promises.stat(this.path, { bigint: true }).catch(nullIfMissing)
+    return named?.ino === open.ino && named.dev === open.dev
   }
 
   async close(): Promise<void> {
+    const closeDescriptor = promisify(fs.close)
     const durable = this.#durable
     this.#durable = null
     if (durable !== null) await durable.then(closeDescriptor, () => {})
@@ -287,10 +280,6 @@ function skipBytes(buffers: readonly Buffer[], bytes: number): readonly Buffer[]
   return rest
 }
 
-function isMissing(error: unknown): boolean {
-  return (error as NodeJS.ErrnoException).code === 'ENOENT'
-}
-
 async function syncDirectory(path: string): Promise<void> {
   const handle = await fs.promises.open(path, 'r')
   try {
@@ -301,17 +290,7 @@ async function syncDirectory(path: string): Promise<void> {
 }
 
 function openDescriptor(path: string, flags: number): Promise<number> {
-  return new Promise((resolve, reject) =>
-    fs.open(path, flags, 0o644, (error, descriptor) =>
-      error ? reject(error) : resolve(descriptor)
-    )
-  )
-}
-
-function closeDescriptor(descriptor: number): Promise<void> {
-  return new Promise((resolve, reject) =>
-    fs.close(descriptor, error => (error ? reject(error) : resolve()))
-  )
+  return promisify(fs.open)(path, flags, 0o644)
 }
 
 /** The machine's file system. */
@@ -325,20 +304,11 @@ export const realDisk: Disk = {
   makeDirectory,
 
   async list(path): Promise<FileInfo[]> {
-    let names: string[]
-    try {
-      names = await fs.promises.readdir(path)
-    } catch (error) {
-      if (isMissing(error)) return []
-      throw error
-    }
+    const names = (await fs.promises.readdir(path).catch(nullIfMissing)) ?? []
     const infos: FileInfo[] = []
     for (const name of names.sort()) {
-      const stats = await fs.promises.stat(join(path, name)).catch(error => {
-        if (isMissing(error)) return null // deleted since the directory was read
-        throw error
-      })
-      if (stats === null) continue
+      const stats = await fs.promises.stat(join(path, name)).catch(nullIfMissing)
+      if (stats === null) continue // deleted since the directory was read
       infos.push({
         name,
         isDirectory: stats.isDirectory(),
@@ -351,13 +321,7 @@ export const realDisk: Disk = {
   },
 
   async exists(path): Promise<boolean> {
-    try {
-      await fs.promises.access(path)
-      return true
-    } catch (error) {
-      if (isMissing(error)) return false
-      throw error
-    }
+    return (await fs.promises.access(path).catch(nullIfMissing)) !== null
   },
 
   readFile: path => fs.promises.readFile(path),
@@ -404,8 +368,7 @@ export const realDisk: Disk = {
       const isKnown = await hasBirthTimes(await fs.promises.realpath(path), dev)
       return `${ino}.${isKnown ? birthtimeNs : 0n}`
     } catch (error) {
-      if (isMissing(error)) return ''
-      throw error
+      return nullIfMissing(error) ?? ''
     }
   }
 }

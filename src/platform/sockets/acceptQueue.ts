@@ -5,7 +5,7 @@
 import type net from 'node:net'
 import process from 'node:process'
 import { clientConnectionsMax } from '../host.ts'
-import { linuxFunction } from '../process/systemFunction.ts'
+import { linuxFunction, type SystemCall } from '../process/systemFunction.ts'
 import { realHost } from '../real/realHost.ts'
 import { hasPeerLeft, loadTcpInfo } from './tcpInfo.ts'
 
@@ -17,8 +17,6 @@ const WAITING_MAX = 20_000
 
 /** Linux: accept(2). */
 const SOCK_NONBLOCK_CLOEXEC = 0x80800
-
-type SystemCall = (...args: unknown[]) => number
 
 /** A socket as Node.js has it below `net`. */
 export interface TcpHandle {

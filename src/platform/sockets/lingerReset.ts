@@ -11,14 +11,8 @@ const OPTION: Readonly<Partial<Record<NodeJS.Platform, { level: number; name: nu
 
 type SetSockOpt = (fd: number, level: number, name: number, value: Buffer, bytes: number) => number
 
-let loading: Promise<SetSockOpt | null> | null = null
-
-function load(): Promise<SetSockOpt | null> {
-  loading ??= systemFunction<SetSockOpt>(
-    'int setsockopt(int fd, int level, int name, const void *value, uint32_t bytes)'
-  )
-  return loading
-}
+const SET_SOCK_OPT =
+  'int setsockopt(int fd, int level, int name, const void *value, uint32_t bytes)'
 
 /**
  * Makes the kernel reset connections when this process dies, instead of closing them gracefully. A
@@ -28,7 +22,7 @@ function load(): Promise<SetSockOpt | null> {
  */
 export async function prepareLingerReset(): Promise<(owner: object) => void> {
   const option = OPTION[process.platform]
-  const setSockOpt = option === undefined ? null : await load()
+  const setSockOpt = option === undefined ? null : await systemFunction<SetSockOpt>(SET_SOCK_OPT)
   if (option === undefined || setSockOpt === null) return () => {}
   // struct linger { int l_onoff = 1; int l_linger = 0; }
   const value = Buffer.alloc(8)

@@ -1,3 +1,4 @@
+import type http from 'node:http'
 import type net from 'node:net'
 import type { Listener } from '../network.ts'
 import type { Encryption } from '../tls/encryption.ts'
@@ -41,4 +42,17 @@ export function openPort(
       })
     })
   })
+}
+
+/** Like `openPort`, without TLS. Closing the listener also ends its connections. */
+export async function openHttpPort(
+  server: http.Server,
+  address: Parameters<typeof openPort>[1]
+): Promise<Listener> {
+  const listener = await openPort(server, address, null)
+  const close = (): Promise<void> => {
+    server.closeAllConnections()
+    return listener.close()
+  }
+  return { port: listener.port, close }
 }

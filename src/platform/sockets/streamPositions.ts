@@ -1,5 +1,5 @@
 import type net from 'node:net'
-import { systemFunction } from '../process/systemFunction.ts'
+import { type SystemCall, systemFunction } from '../process/systemFunction.ts'
 import type { StreamPositions } from './connectionRecord.ts'
 
 /** Returns null if the connection has ended, or the kernel does not count. */
@@ -15,8 +15,6 @@ const BYTES_ACKED = 15
 const BYTES_RECEIVED = 16
 /** Attempts to read the counters and the queues without a packet in between. */
 const ATTEMPTS_MAX = 16
-
-type SystemCall = (...args: unknown[]) => number
 
 /** Resolves to null on other systems than Linux, and without the foreign function interface. */
 export async function loadStreamPositions(): Promise<PositionsOf | null> {
