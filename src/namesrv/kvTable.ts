@@ -1,5 +1,5 @@
 import { dirname } from 'node:path'
-import type { Disk, MemoryShare } from '../platform/index.ts'
+import { type Disk, getOrInsert, type MemoryShare, Mutex } from '../platform/index.ts'
 import { GROUP_RECORDS, parseLenientJson } from '../protocol/index.ts'
 
 /**
@@ -30,7 +30,7 @@ export class KvTable {
   readonly #namespaces = new Map<string, Map<string, string>>()
   #characters = 0
   #charactersMax = KV_CHARACTERS_MAX
-  #writing: Promise<void> | null = null
+  readonly #writes = new Mutex()
   #nextWrite: Promise<void> | null = null
 
   private constructor(disk: Disk, path: string) {
@@ -91,11 +91,11 @@ export class KvTable {
 
   /** Resolves when no write is running. */
   async settled(): Promise<void> {
-    while (this.#writing !== null) await this.#writing.catch(() => {})
+    while (this.#writes.pending > 0) await this.#writes.settled()
   }
 
   #set(namespace: string, key: string, value: string): void {
-    let entries = this.#namespaces.get(namespace)
+    const entries = this.#namespaces.get(namespace)
     const old = entries?.get(key)
     const addedCharacters =
       (entries === undefined ? ENTRY_CHARACTERS + namespace.length : 0) +
@@ -106,11 +106,7 @@ export class KvTable {
     if (addedCharacters > 0 && this.#characters + addedCharacters > max) {
       throw new RangeError(`the KV table is full (${max} characters): delete entries first`)
     }
-    if (entries === undefined) {
-      entries = new Map()
-      this.#namespaces.set(namespace, entries)
-    }
-    entries.set(key, value)
+    getOrInsert(this.#namespaces, namespace, () => new Map()).set(key, value)
     this.#characters += addedCharacters
   }
 
@@ -132,19 +128,11 @@ export class KvTable {
   }
 
   #save(): Promise<void> {
-    if (this.#nextWrite !== null) return this.#nextWrite
-    if (this.#writing === null) return this.#write()
-    this.#nextWrite = this.#writing.catch(() => {}).then(() => this.#write())
-    return this.#nextWrite
-  }
-
-  #write(): Promise<void> {
-    this.#nextWrite = null
-    const writing = this.#writeFile().finally(() => {
-      if (this.#writing === writing) this.#writing = null
+    this.#nextWrite ??= this.#writes.run(() => {
+      this.#nextWrite = null
+      return this.#writeFile()
     })
-    this.#writing = writing
-    return writing
+    return this.#nextWrite
   }
 
   async #writeFile(): Promise<void> {

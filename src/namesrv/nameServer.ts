@@ -33,7 +33,7 @@ import { WarmUp } from './warmUp.ts'
  * do not know each other. Instances share nothing, so several can run in one process.
  */
 export class NameServer {
-  readonly #config: NamesrvConfig
+  readonly config: NamesrvConfig
   readonly #platform: Platform
   readonly #log: Logger
   readonly #table: RouteTable
@@ -56,7 +56,7 @@ export class NameServer {
       server: 'namesrv',
       auditFiles
     })
-    this.#config = config
+    this.config = config
     this.#platform = withMemoryBudget(platform, 'nameServer')
     this.#log = logger
     const { state } = this.#platform.memory.shares
@@ -82,14 +82,10 @@ export class NameServer {
     return this.#server.port
   }
 
-  get config(): NamesrvConfig {
-    return this.#config
-  }
-
   /** Rejects if it cannot listen, or if its KV file cannot be read. */
   async start(): Promise<void> {
     const { clock, network, disk } = this.#platform
-    const config = this.#config
+    const config = this.config
     for (const warning of config.warnings) this.#log.warn(warning)
     if (config.keysWithoutEffect.length > 0)
       this.#log.info('Keys without effect', { keys: config.keysWithoutEffect.join(' ') })
@@ -152,19 +148,19 @@ export class NameServer {
   #context(kv: KvTable): NameServerContext {
     const { clock } = this.#platform
     return {
-      config: this.#config,
+      config: this.config,
       table: this.#table,
       claims: new LogClaims(this.#log),
       holders: new NameHolders(),
       kv,
       memory: this.#platform.memory,
-      warmUp: new WarmUp(clock, this.#config, this.#table, () =>
+      warmUp: new WarmUp(clock, this.config, this.#table, () =>
         hasAllGroups({ kv, table: this.#table }, clock.wallMs())
       ),
       log: this.#log,
       wallMs: () => clock.wallMs(),
       nowMs: () => clock.monotonicMs(),
-      ready: () => clock.monotonicMs() - this.#startedMs >= this.#config.serviceDelayMs,
+      ready: () => clock.monotonicMs() - this.#startedMs >= this.config.serviceDelayMs,
       saveConfig: () => this.#saveSoon()
     }
   }
@@ -179,16 +175,16 @@ export class NameServer {
   }
 
   async #saveConfig(): Promise<void> {
-    const path = this.#config.values.configStorePath
-    const text = writePropertiesFile(this.#config.entries())
+    const path = this.config.values.configStorePath
+    const text = writePropertiesFile(this.config.entries())
     await this.#platform.disk.makeDirectory(dirname(path))
     await replaceFile(this.#platform.disk, path, Buffer.from(text, 'latin1'))
   }
 
   /** Schedules one scan at a time, so that a changed interval applies from the next one. */
   #scheduleScan(): void {
-    this.#scan = this.#platform.clock.after(this.#config.values.scanNotActiveBrokerInterval, () => {
-      this.#expire(this.#config.values.scanNotActiveBrokerInterval)
+    this.#scan = this.#platform.clock.after(this.config.values.scanNotActiveBrokerInterval, () => {
+      this.#expire(this.config.values.scanNotActiveBrokerInterval)
       this.#scheduleScan()
     })
   }

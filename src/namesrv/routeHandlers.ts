@@ -11,7 +11,8 @@ import {
   response,
   responseTo,
   type TopicList,
-  TopicPerm
+  TopicPerm,
+  TopicSysFlag
 } from '../protocol/index.ts'
 import type { NameServerContext, NameServerHandlers } from './context.ts'
 import { groupRecord, setGroupState } from './groupRecords.ts'
@@ -19,14 +20,12 @@ import { ORDER_TOPIC_CONFIG } from './kvTable.ts'
 import {
   allTopics,
   clusterInfo,
+  flaggedTopics,
   hasStaleReports,
   internalAddrsOf,
   routeOf,
   systemTopics,
-  topicsOfCluster,
-  unitSubscribedNotUnitTopics,
-  unitSubscribedTopics,
-  unitTopics
+  topicsOfCluster
 } from './routeResponses.ts'
 
 /** Clients and tools match on this text. */
@@ -166,9 +165,10 @@ export function routeHandlers(context: NameServerContext): NameServerHandlers {
     GET_TOPICS_BY_CLUSTER: ({ header }) =>
       list(listsEnabled(), () => topicsOfCluster(table, header.cluster)),
     GET_SYSTEM_TOPIC_LIST_FROM_NS: () => list(true, () => systemTopics(table)),
-    GET_UNIT_TOPIC_LIST: () => list(listsEnabled(), () => unitTopics(table)),
-    GET_HAS_UNIT_SUB_TOPIC_LIST: () => list(listsEnabled(), () => unitSubscribedTopics(table)),
+    GET_UNIT_TOPIC_LIST: () => list(listsEnabled(), () => flaggedTopics(table, TopicSysFlag.unit)),
+    GET_HAS_UNIT_SUB_TOPIC_LIST: () =>
+      list(listsEnabled(), () => flaggedTopics(table, TopicSysFlag.unitSub)),
     GET_HAS_UNIT_SUB_UNUNIT_TOPIC_LIST: () =>
-      list(listsEnabled(), () => unitSubscribedNotUnitTopics(table))
+      list(listsEnabled(), () => flaggedTopics(table, TopicSysFlag.unitSub, TopicSysFlag.unit))
   }
 }

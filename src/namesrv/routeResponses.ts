@@ -8,8 +8,7 @@ import {
   RETRY_PREFIX,
   type TopicList,
   TopicPerm,
-  TopicRouteData,
-  TopicSysFlag
+  TopicRouteData
 } from '../protocol/index.ts'
 import type { NameServerContext } from './context.ts'
 import { groupRecord } from './groupRecords.ts'
@@ -204,17 +203,9 @@ export function systemTopics(table: RouteTable): TopicList {
   return { topicList }
 }
 
-export function unitTopics(table: RouteTable): TopicList {
-  return topicsWhere(table, byBroker => (flagOf(byBroker) & TopicSysFlag.unit) !== 0)
-}
-
-export function unitSubscribedTopics(table: RouteTable): TopicList {
-  return topicsWhere(table, byBroker => (flagOf(byBroker) & TopicSysFlag.unitSub) !== 0)
-}
-
-export function unitSubscribedNotUnitTopics(table: RouteTable): TopicList {
-  const both = TopicSysFlag.unit | TopicSysFlag.unitSub
-  return topicsWhere(table, byBroker => (flagOf(byBroker) & both) === TopicSysFlag.unitSub)
+/** Lists the topics that have the `TopicSysFlag` `flag`, and not the one `without`. */
+export function flaggedTopics(table: RouteTable, flag: number, without = 0): TopicList {
+  return topicsWhere(table, byBroker => (flagOf(byBroker) & (flag | without)) === flag)
 }
 
 function topicsWhere(

@@ -450,10 +450,7 @@ export class RouteTable {
 
 const NO_LEADER = { masterAddr: null, haServerAddr: null }
 
-function leaderOf(group: BrokerGroup | undefined): {
-  masterAddr: string | null
-  haServerAddr: string | null
-} {
+function leaderOf(group?: BrokerGroup): Pick<RegistrationResult, 'masterAddr' | 'haServerAddr'> {
   const leader = group?.members.get(LEADER_ID)
   if (leader === undefined) return NO_LEADER
   return { masterAddr: leader.brokerAddr, haServerAddr: leader.haServerAddr }
