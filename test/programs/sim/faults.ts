@@ -322,8 +322,7 @@ export class Faults {
         const machine = random.pick([...group.brokers, ...group.cluster.clients])
         this.#count(kind, machine)
         const jumpMs = random.skewed(100, 2 * HOUR_MS) * (random.chance(0.5) ? 1 : -1)
-        machine.wallOffsetMs += Math.round(jumpMs)
-        machine.hasClockJumped = true
+        machine.jumpClock(Math.round(jumpMs))
         group.checker.countClockJumps()
         break
       }

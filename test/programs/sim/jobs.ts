@@ -184,14 +184,16 @@ export class JobClient {
     const repeats = times.flatMap((ms, at) =>
       at > 0 && ms <= times[at - 1]! ? [`the tick of ${ms} follows that of ${times[at - 1]}`] : []
     )
-    // The group's time is the median of its clocks. Each time that goes back, the leader
-    // reschedules the job and logs it, and the ticks may go back once.
-    const { checker, log } = this.group
+    // The group's time is the median of its clocks. It may go back once for each clock that was
+    // set back, and the ticks with it.
+    const { brokers, checker, log } = this.group
     // All members may have been down at the jump.
     checker.countClockJumps()
-    const allowed = checker.hasGroupClockJumped ? (log.warnings.get('LMQ3072') ?? 1) : 0
+    const setbacks = brokers.reduce((sum, { clockSetbacks }) => sum + clockSetbacks, 0)
+    const allowed = checker.hasGroupClockJumped ? setbacks : 0
+    const isUnreported = repeats.length > (log.warnings.get('LMQ3072') ?? 1)
     this.#count('ticks repeated', repeats.length)
-    return repeats.length > allowed ? repeats : []
+    return repeats.length > allowed || isUnreported ? repeats : []
   }
 
   /** Each key has its last acknowledged value, or one that was stored after it. */

@@ -44,6 +44,8 @@ export class Machine {
   wallOffsetMs: number
   /** Whether a fault has stepped its wall clock alone. */
   hasClockJumped = false
+  /** Number of times that its wall clock alone was set back, by a fault or by its correction. */
+  clockSetbacks = 0
   process: SimProcess | null = null
   /** Number of reads of log segments that have reached the disk. */
   logReads = 0
@@ -105,8 +107,16 @@ export class Machine {
     return Math.floor(this.scheduler.nowMs + this.wallOffsetMs)
   }
 
+  /** Steps the wall clock of this machine alone. */
+  jumpClock(ms: number): void {
+    this.wallOffsetMs += ms
+    this.hasClockJumped = true
+    if (ms < 0) this.clockSetbacks += 1
+  }
+
   /** As NTP does in the end. */
   setClockRight(): void {
+    if (this.wallOffsetMs > WALL_START_MS) this.clockSetbacks += 1
     this.wallOffsetMs = WALL_START_MS
   }
 

@@ -138,14 +138,15 @@ t.test('ticks repeat after the clocks of a majority went back, and the leader wa
       if (line.startsWith('LMQ3072')) atWarningMs ??= plannedMs()
     })
     for (const machine of group.brokers.slice(1)) {
-      machine.wallOffsetMs -= 2 * HOUR_MS
-      machine.hasClockJumped = true
+      machine.jumpClock(-2 * HOUR_MS)
       await group.scheduler.delay(1_000)
     }
     await f.until('the job is rescheduled', () => plannedMs() < beforeMs)
     t.ok(atWarningMs! >= beforeMs, 'a leader that dies during the write has warned')
     t.strictSame(await jobs.check(), [])
     t.equal(jobs.counts.get('jobs ticks repeated'), 1)
+    for (const machine of group.brokers) machine.clockSetbacks = 0
+    t.match(await jobs.check(), [/follows that of/], 'the warning alone allows no repeated tick')
   })
 )
 
