@@ -291,6 +291,8 @@ export class DiskLog extends ReadableLog implements RaftLog {
 
   async close(options: { orderly: boolean }): Promise<void> {
     if (this.isClosed) return
+    // Each step below may wait for a save. Without the last one, the next start is as after a kill.
+    this.files.hardState.retriesShortage = false
     const orderly = options.orderly && this.#failure === null
     if (orderly) await this.#queue.drain()
     this.isClosed = true

@@ -158,6 +158,18 @@ t.test('an entry is written only once the membership file is, also on a full dis
   t.ok(disk.contents(MEMBERSHIP).some(byte => byte !== 0))
 })
 
+t.test('a stop ends although the hard state cannot be saved, and loses no entry', async t => {
+  const disk = new MemoryDisk()
+  const a = await Process.start(disk)
+  a.append(100)
+  await a.written()
+  disk.failNext('write', 'ENOSPC', { times: Number.MAX_SAFE_INTEGER, path: '/hardstate' })
+  await a.stop()
+  disk.failNoMore()
+  const { log } = await Process.start(disk)
+  t.strictSame([log.lastIndex, log.recovery.recovering], [1, null])
+})
+
 t.test('without an index, nothing after a break in the chain is trusted', async t => {
   // In the middle of a segment, and at its end.
   for (const index of [20, 28]) {

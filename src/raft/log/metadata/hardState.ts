@@ -161,7 +161,8 @@ export class HardStateFile {
   #waiting: Waiter[] = []
   #saving: Promise<void> | null = null
   #failure: Error | null = null
-  #closed = false
+  /** Whether a save is retried after a shortage, which may never end. */
+  retriesShortage = true
   readonly #clock: Clock
 
   private constructor(file: SlotFile, clock: Clock, state: StoredState | null) {
@@ -214,7 +215,7 @@ export class HardStateFile {
       try {
         await this.#save()
       } catch (error) {
-        if (isShortage(error) && !this.#closed) {
+        if (isShortage(error) && this.retriesShortage) {
           this.#waiting = [...waiting, ...this.#waiting]
           await new Promise<void>(resolve => this.#clock.after(RETRY_SHORTAGE_MS, resolve))
           continue
@@ -245,7 +246,7 @@ export class HardStateFile {
   }
 
   async close(): Promise<void> {
-    this.#closed = true
+    this.retriesShortage = false
     await this.#saving
     await this.#file.close()
   }
