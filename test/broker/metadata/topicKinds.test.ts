@@ -86,6 +86,30 @@ t.test('a kind rejects the features that would have no effect or do harm', async
   await t.rejects(put(cluster, 'Plain', 1, LITE), /remove the topic's recurring jobs first/)
 })
 
+t.test('an empty compacted topic keeps its queues once it has a recurring job', async t => {
+  const cluster = await startCluster(t, 1)
+  await cluster.settled()
+  const mq = await clientOf(t, cluster)
+  await put(cluster, 'Prices', 2, COMPACTED)
+  await mq.every('@yearly', 'Prices', 1, { keys: 'apple', shardingKey: 'apple' })
+  await t.rejects(put(cluster, 'Prices', 3), /does not support more queues/)
+})
+
+t.test('a lite parent keeps its kind until its lite topics are deleted with it', async t => {
+  const cluster = await startCluster(t, 1)
+  await cluster.settled()
+  const mq = await clientOf(t, cluster)
+  const NORMAL = { 'message.type': 'NORMAL' }
+  for (const topic of ['Chat', 'Chats']) await put(cluster, topic, 1, LITE)
+  await mq.send('Chats', 1, { liteTopic: 'a' })
+  await t.resolves(put(cluster, 'Chat', 1, NORMAL), 'another parent has no lite topic')
+  await t.rejects(put(cluster, 'Chats', 1, NORMAL), /the topic has lite topics/)
+  await t.resolves(put(cluster, 'Chats', 2))
+  await mqadmin(t, cluster, 'deleteTopic -c C -t Chats')
+  await put(cluster, 'Chats', 1, NORMAL)
+  t.strictSame([...cluster.leader().store.tables.light.all()], [])
+})
+
 t.test('a sharding key does not select a priority', async t => {
   const cluster = await startCluster(t, 1)
   const { store } = await cluster.settled()

@@ -3,6 +3,7 @@ import {
   isOrderedByKey,
   KEYLESS_ORDER,
   kindConflict,
+  lightQueueOf,
   ORDER_BY,
   ordersKeylessByQueue,
   topicKindOf
@@ -27,6 +28,7 @@ export function kindProblem(
   return (
     queuesProblem(settings, present, store) ??
     jobsProblem(settings, present, store) ??
+    liteProblem(settings, present, store) ??
     broker.modes.changeProblem(settings, present) ??
     keylessProblem(settings, present)
   )
@@ -35,7 +37,7 @@ export function kindProblem(
 function queuesProblem(
   settings: TopicSettings,
   present: TopicSettings,
-  { queues }: Store
+  { queues, tables }: Store
 ): string | null {
   // These counts are physical queues, which are added and removed as the logical ones move.
   if (isStatic(settings)) return null
@@ -45,7 +47,8 @@ function queuesProblem(
   const problem = featureProblem(settings, isFewer ? 'fewerQueues' : 'moreQueues')
   if (problem === null) return null
   const isUsed = queues.queueIds(topicName).some(id => queues.maxOffset(topicName, id) > 0)
-  return isUsed
+  // A recurring job keeps the queue that its key had when it was defined.
+  return isUsed || jobNames(tables, topicName).length > 0
     ? `${problem}. For other changes, pass its ${present.readQueueNums} read and ${present.writeQueueNums} write queues`
     : null
 }
@@ -55,6 +58,13 @@ function jobsProblem(settings: TopicSettings, present: TopicSettings, store: Sto
   const problem = featureProblem(settings, 'recurringJob')
   if (problem === null || jobNames(store.tables, settings.topicName).length === 0) return null
   return `remove the topic's recurring jobs first. With this change, ${problem}`
+}
+
+/** Only the deletion of a lite parent removes its lite topics. */
+function liteProblem(settings: TopicSettings, present: TopicSettings, store: Store): string | null {
+  if (topicKindOf(present) !== 'lite' || topicKindOf(settings) === 'lite') return null
+  const [first] = store.tables.light.all(lightQueueOf(settings.topicName, ''))
+  return first === undefined ? null : 'the topic has lite topics: delete it, and create it anew'
 }
 
 /** The groups' records name the keys, and would no longer match their waiting messages. */
