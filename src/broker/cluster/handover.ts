@@ -79,8 +79,9 @@ export class Handover {
   }
 
   /**
-   * Forwards until the clients have moved or the grace period ends. `lastLedMs` (monotonic) is when
-   * this node last led: clients may still connect here for the grace period after it.
+   * Forwards until the clients have moved, the grace period ends, or no leader can be elected.
+   * `lastLedMs` (monotonic) is when this node last led: clients may still connect here for the
+   * grace period after it.
    */
   async forwardDuringGrace(lastLedMs: number): Promise<void> {
     const { config, logger, store } = this.#broker
@@ -95,7 +96,7 @@ export class Handover {
     let pollTimer: Timer | null = null
     const graceEnded = new Promise<void>(resolve => {
       pollTimer = clock.every(GRACE_POLL_MS, () => {
-        if (clock.monotonicMs() >= untilMs || !this.#hasClients()) resolve()
+        if (clock.monotonicMs() >= untilMs || !this.#hasClients() || this.#lacksQuorum()) resolve()
       })
     })
     await Promise.race([this.#expedited, graceEnded])
@@ -124,6 +125,12 @@ export class Handover {
   #isCommitting(): boolean {
     const { lastIndex, appliedIndex } = this.#broker.store.raft.status()
     return this.#broker.term.isActive && appliedIndex < lastIndex
+  }
+
+  #lacksQuorum(): boolean {
+    const { leaderId, members } = this.#broker.store.raft.status()
+    const voters = members.filter(({ role }) => role === 'voter')
+    return leaderId === null && 2 * voters.filter(each => each.connected).length <= voters.length
   }
 
   #hasForwarded(): boolean {

@@ -254,6 +254,16 @@ t.test('a transfer of the leadership fails no write before or during it', async 
   await moved
 })
 
+t.test('a stopping member ends its grace period once no leader can be elected', async t => {
+  const group = await Group.start(t, { shutdownGraceSeconds: '3600' })
+  const { leader, followers } = await group.settled()
+  await new TestClient(t, leader.address, 'producer').heartbeat('G', {}, { producers: ['PG'] })
+  const stopped = leader.stop()
+  await until(() => followers.some(broker => broker.term.isActive))
+  await Promise.all(followers.map(broker => broker.stop()))
+  await t.resolves(stopped, 'although its producer is still connected')
+})
+
 t.test('a graceful stop of the leader costs no send and doubles none', async t => {
   const group = await Group.start(t, { shutdownGraceSeconds: '60' })
   const { leader, followers } = await group.settled()
