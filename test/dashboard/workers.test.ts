@@ -32,6 +32,16 @@ t.test('a worker with 5 waiting and 3 running jobs, and finished ones between th
   await new PopClient(t, broker!).popped('Popped', { group: 'G', invisibleMs: HOUR_MS })
   const console = await openConsole(t, cluster.address)
 
+  await t.test('the list of jobs sorts by its titles', async t => {
+    const groupsBy = async (sort: string) => {
+      const { rows } = await console.json<{ rows: { group: string }[] }>(`/job-queues?sort=${sort}`)
+      return rows.map(({ group }) => group)
+    }
+    t.strictSame(await groupsBy(''), ['billing', 'G'], 'workers come first by default')
+    t.strictSame(await groupsBy('-topic'), ['G', 'billing'])
+    t.match(await console.text('/job-queues'), 'sort=-members')
+  })
+
   await t.test('each unfinished message counts once in the lag', async t => {
     for (const [name, topic, lag, running] of [
       ['billing', 'Orders', 8, 3],

@@ -48,13 +48,15 @@ ${proxies.length === 0 ? '' : proxyTable(proxies, view)}`
 function outages({ groups, proxies }: Cluster, { translate }: View): string[] {
   const texts =
     groups.length > 0 ? [] : [translate('No broker is registered with the name servers.')]
-  for (const { name, leader, members, hasNoSpareVoter } of groups) {
+  for (const { name, leader, members, hasNoSpareVoter, drain } of groups) {
     if (members.length === 0) texts.push(translate('The broker group {0} is missing.', name))
     else if (leader === null) texts.push(translate('{0} has no leader.', name))
     for (const { nodeId, address, state } of members)
       if (state !== 'up')
         texts.push(translate('{0} of {1} is {2}.', nodeId ?? address, name, translate(state)))
     if (hasNoSpareVoter) texts.push(translate('{0} stops if one more voter is lost.', name))
+    if (drain?.state === 'draining' || (drain?.left ?? 0) > 0)
+      texts.push(translate('The drain of {0} is not finished.', name))
   }
   for (const { address, state } of proxies)
     if (state !== 'up') texts.push(translate('The proxy {0} is {1}.', address, translate(state)))

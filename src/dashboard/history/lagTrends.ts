@@ -28,8 +28,13 @@ export class LagTrends {
     while (samples.length > 1 && ageOf(samples[1]!) >= WINDOW_MS) samples.shift()
     if (samples.every(each => ageOf(each) >= WINDOW_MS_MIN)) samples.push({ atMs, lags })
     this.#samples.set(broker, samples)
-    const first = samples[0]!
-    if (ageOf(first) < WINDOW_MS_MIN) return null
-    return group => (((first.lags.get(group) ?? 0) - (lags.get(group) ?? 0)) * 1_000) / ageOf(first)
+    const older = samples.filter(each => ageOf(each) >= WINDOW_MS_MIN)
+    if (older.length === 0) return null
+    return group => {
+      const lagOf = (sample: Pick<Sample, 'lags'>): number => sample.lags.get(group) ?? 0
+      // Measured from before a burst, a lag that is falling would seem to grow.
+      const peak = older.reduce((max, each) => (lagOf(each) > lagOf(max) ? each : max))
+      return ((lagOf(peak) - lagOf({ lags })) * 1_000) / ageOf(peak)
+    }
   }
 }

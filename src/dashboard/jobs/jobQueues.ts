@@ -21,6 +21,7 @@ import {
   tablePageSchema,
   type View
 } from '../page.ts'
+import { orderOf, type Sorting, sortRows } from '../sorting.ts'
 import type { ClusterSource } from '../source.ts'
 import {
   type Column,
@@ -48,11 +49,22 @@ const queueRow = z.object({
 })
 type JobQueue = z.output<typeof queueRow>
 
+/** The counts are no keys: each takes a search at the brokers, so only one page has them. */
+const SORTING: Sorting<Pick<JobQueue, 'topic' | 'group' | 'members'>> = {
+  keys: {
+    topic: row => row.topic,
+    group: row => row.group,
+    members: row => row.members,
+    rank: () => 0
+  },
+  byDefault: 'rank'
+}
+
 export const JOB_QUEUE_PAGES = [
   page({
     path: '/job-queues',
     summary: 'Jobs by topic, group and state: groups of workers first, then by lag',
-    fields: PAGINATION_FIELDS,
+    fields: { ...PAGINATION_FIELDS, sort: 'topic, group or members, after - for descending order' },
     response: tablePageSchema(queueRow),
     isSearch: true,
     load: loadQueues,
@@ -61,7 +73,7 @@ export const JOB_QUEUE_PAGES = [
       links: html`<a class="button" href="${view.to('/jobs')}">${view.translate('Recurring jobs')}</a>`,
       body: html`${search(view, 'Search by name')}
 ${part.rows.some(row => row.isPartial) ? html`<p class="warn">${view.translate('There may be more: not all could be counted.')}</p>` : ''}
-${table(view, columnsOf(view), part.rows, view.query.of('q') === '' ? 'Nothing consumed yet.' : 'Nothing matches.')}${pager(view, part)}`
+${table(view, columnsOf(view), part.rows, view.query.of('q') === '' ? 'Nothing consumed yet.' : 'Nothing matches.', orderOf(SORTING, view.query))}${pager(view, part, 'sort')}`
     })
   })
 ]
@@ -78,7 +90,7 @@ async function loadQueues(source: ClusterSource, query: PageQuery): Promise<Tabl
     topics.toSorted().map(topic => ({ topic, group: name, members, pause }))
   )
   const found = all.filter(({ topic, group }) => matchesSearch(`${topic} ${group}`, query))
-  const part = paginate(found, query)
+  const part = paginate(sortRows(found, SORTING, query), query)
   const rows = (await summariesOf(source, part.rows, waitMs)).map((summaries, i) => ({
     ...part.rows[i]!,
     counts: summaries.length === 0 ? null : countsOf(summaries),
@@ -122,9 +134,13 @@ async function summariesOf(
 
 function columnsOf(view: View): Column<JobQueue>[] {
   const columns: Column<JobQueue>[] = [
-    { title: 'Topic', of: ({ topic }) => topicLink(view, topic) },
-    { title: 'Group', of: row => html`${groupLink(view, row.group)}${pauseMark(row.pause, view)}` },
-    { title: 'Members', of: ({ members }) => number(members), isNumber: true },
+    { title: 'Topic', sort: 'topic', of: ({ topic }) => topicLink(view, topic) },
+    {
+      title: 'Group',
+      sort: 'group',
+      of: row => html`${groupLink(view, row.group)}${pauseMark(row.pause, view)}`
+    },
+    { title: 'Members', sort: 'members', of: ({ members }) => number(members), isNumber: true },
     ...JOB_STATES.map(state => ({
       title: STATE_NAMES[state],
       of: ({ counts, ...row }: JobQueue) =>

@@ -18,6 +18,7 @@ export const CHINESE_JOBS = {
     '排空第 3 步（共 3 步）：该组已排空。请停止它，然后运行 mqadmin removeBrokerGroup -b {0}。',
   'The drain advances only while mqadmin drainBrokerGroup -b {0} runs. That command also counts static topics and the state of gateways.':
     '只有 mqadmin drainBrokerGroup -b {0} 运行时，排空才会推进。该命令还会统计静态主题和网关状态。',
+  'The drain of {0} is not finished.': '{0} 的排空尚未完成。',
   'To be moved': '待迁移',
   Left: '剩余',
   '{0} moved, {1} left.': '已迁移 {0}，剩余 {1}。',
