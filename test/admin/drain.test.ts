@@ -225,6 +225,12 @@ t.test('the fence outlasts a restart, until addWritePerm', async t => {
   t.match(await draining, { status: 1, text: 'cancelled the drain' })
 })
 
+t.test("the progress of the wait for producers' routes is that of its time", async t => {
+  const { run } = await twoGroups(t)
+  const { text } = await run('drainBrokerGroup -b b --routeWait 36000 --timeout 2')
+  t.notMatch(text, /routes: [1-9]/)
+})
+
 t.test('messages that broadcasting consumers have fetched are not copied', async t => {
   const { a, b, mq, run } = await twoGroups(t)
   const consumer = await mq.consume(
@@ -318,7 +324,7 @@ t.test('the console shows the progress of a drain', async t => {
     const console = await openConsole(t, namesrvAddr)
     await eventually(async () => pattern.test(await console.text('/')))
   }
-  await shows(/step 1 of 3.* 0 moved, 1 left.*To be moved/s)
+  await shows(/The drain of b is not finished.*step 1 of 3.* 0 moved, 1 left.*To be moved/s)
   t.match(await run(DRAIN), { status: 0 })
-  await shows(/removeBrokerGroup -b b.* 1 moved, 0 left/)
+  await shows(/^(?!.*is not finished).*removeBrokerGroup -b b.* 1 moved, 0 left/s)
 })

@@ -162,8 +162,13 @@ class GroupDrain {
     let changedMs = clock.monotonicMs()
     while (this.obstacles.length === 0) {
       const { state, version } = this.#status
-      const awaitsRoutes = state === 'read-only' && clock.monotonicMs() < changedMs + routeWaitMs
-      this.#showProgress(awaitsRoutes)
+      const waitedMs = clock.monotonicMs() - changedMs
+      const awaitsRoutes = state === 'read-only' && waitedMs < routeWaitMs
+      this.#showPending()
+      // Producers still add pending items, so only the time measures this step.
+      if (awaitsRoutes)
+        this.#context.progress("Waiting for producers' routes", waitedMs, routeWaitMs)
+      else this.#showProgress()
       try {
         await this.#round(!awaitsRoutes)
       } catch (error) {
@@ -213,8 +218,8 @@ class GroupDrain {
     return pending.filter(({ count }) => count > 0)
   }
 
-  /** Names each item and problem when it appears, and shows how much is done. */
-  #showProgress(awaitsRoutes: boolean): void {
+  /** Names each item and problem when it appears. */
+  #showPending(): void {
     const { pending, problems } = this.#status
     const lines = new Map(problems.map(problem => [problem, `Retrying: ${problem}`]))
     for (const item of pending) {
@@ -223,10 +228,16 @@ class GroupDrain {
     }
     for (const [key, line] of lines) if (!this.#shown.has(key)) this.#context.warn(line)
     this.#shown = new Set(lines.keys())
-    const left = pending.reduce((sum, { count }) => sum + count, 0)
+  }
+
+  #showProgress(): void {
+    const left = this.#status.pending.reduce((sum, { count }) => sum + count, 0)
     const atStart = [...this.#atStart.values()].reduce((sum, count) => sum + count, 0)
-    const text = awaitsRoutes ? "Waiting for producers' routes" : `Draining, ${left} left`
-    this.#context.progress(text, Math.max(0, atStart - left), Math.max(atStart, left))
+    this.#context.progress(
+      `Draining, ${left} left`,
+      Math.max(0, atStart - left),
+      Math.max(atStart, left)
+    )
   }
 
   report() {
