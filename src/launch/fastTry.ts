@@ -47,8 +47,8 @@ PORT_OFFSET=1000 in the environment shifts all ports, and uses a separate direct
 await main(async () => {
   const words = process.argv.slice(2)
   const groupsAt = words.indexOf('--groups')
-  if (groupsAt >= 0)
-    words.splice(groupsAt, 2, '--conf', RAFT_CONFS[Number(words[groupsAt + 1]) - 1] ?? '')
+  const groups = words[groupsAt + 1] ?? ''
+  if (groupsAt >= 0) words.splice(groupsAt, 2, '--conf', RAFT_CONFS[Number(groups) - 1] ?? groups)
   const at = words.indexOf('--conf')
   const conf = at < 0 ? null : (words.splice(at, 2)[1] ?? '')
   if (words[0] === 'kill' && words[1] === 'machine') words.splice(0, 2, 'kill machine')
@@ -57,14 +57,11 @@ await main(async () => {
     console.log(USAGE)
     return
   }
-  if (
-    !isVerb(verb) ||
-    more.length > 0 ||
-    (verb === 'open' && !isHost(target ?? '')) ||
-    (verb === 'close' && target !== undefined) ||
-    (conf !== null && ![...CONFS, ...RAFT_CONFS].includes(conf))
-  ) {
-    console.error(USAGE)
+  const wrongConf = conf === null || [...CONFS, ...RAFT_CONFS].includes(conf) ? undefined : conf
+  const isTargetWrong = verb === 'close' || (verb === 'open' && !isHost(target ?? ''))
+  const wrong = isVerb(verb) ? ((isTargetWrong ? target : undefined) ?? more[0] ?? wrongConf) : verb
+  if (!isVerb(verb) || wrong !== undefined) {
+    console.error(`Unexpected "${wrong}": see scripts/fast-try.sh help.`)
     process.exitCode = 1
     return
   }

@@ -231,10 +231,10 @@ t.test('rejections are one sentence and a status', async t => {
   })
 
   t.test('unknown words', thorough(), async t => {
-    for (const argv of [['begin'], ['start', 'n0', 'n1'], ['toString']]) {
+    for (const argv of [['begin'], ['start', 'n0', 'n1'], ['toString'], ['--groups', '7']]) {
       const { status, stdout, stderr } = await fastTry(t, OTHER_OFFSET, ...argv)
       t.equal(status, 1)
-      t.match(stderr, /^Usage: scripts\/fast-try\.sh \[start\|stop/)
+      t.equal(stderr, `Unexpected "${argv.at(-1)}": see scripts/fast-try.sh help.\n`)
       t.equal(stdout, '')
     }
     const { status, stderr } = await fastTry(t, OTHER_OFFSET, 'start', 'n7')
