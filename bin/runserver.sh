@@ -46,6 +46,12 @@ shift
 if [ "$name" = mqadmin ]; then arguments="${1:-}"; else arguments="$*"; fi
 case " $arguments " in *' --version '*) help_or_version --version ;; esac
 if [ ! -d "$root/build/launch" ]; then
+  case " $arguments " in *' -h '* | *' --help '*)
+    echo "LedgerMQ is not built yet. After \"$root/scripts/build.sh\", $name lists its options."
+    echo "\"$root/docs/README.md\" leads to the guides, and to all commands and settings."
+    exit 0
+    ;;
+  esac
   echo "LedgerMQ is not built yet: run \"$root/scripts/build.sh\" first." >&2
   exit 1
 fi

@@ -46,6 +46,7 @@ t.test('every script responds before the first build, and builds nothing', async
   const before = pathsIn(clone)
   for (const file of [...programsIn('scripts'), '.ci/run', 'bench/measure.sh'])
     await assertResponds(t, join(clone, file))
+  for (const file of ['bin/mqadmin', 'bin/mqbroker']) await assertResponds(t, join(clone, file))
   await assertResponds(t, join(clone, 'scripts/fast-try.sh'), 'clean')
   await assertResponds(t, join(clone, 'scripts/install.sh'), '--remove')
   t.strictSame(pathsIn(clone), before)
