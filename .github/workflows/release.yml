@@ -31,14 +31,14 @@ jobs:
       # The URL of an npm registry. Without it, the packages are only attached.
       NPM_REGISTRY: ${{ vars.NPM_REGISTRY }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@11d5960a326750d5838078e36cf38b85af677262 # v4.4.0
         with:
           persist-credentials: false
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@49933ea5288caeca8642d1e84afbd3f7d6820020 # v4.4.0
         with:
           node-version: 26
       - run: npm run release
-      - uses: actions/attest-build-provenance@v2
+      - uses: actions/attest-build-provenance@e8998f949152b193b063cb0ec769d69d929409be # v2.4.0
         with:
           subject-checksums: dist/SHA256SUMS
       - name: Push the image and the chart
@@ -54,7 +54,7 @@ jobs:
           skopeo copy --all "oci-archive:dist/ledgermq-image-$version.tar" "docker://$OCI_REPOSITORY/ledgermq:$version"
           helm push "dist/ledgermq-chart-$version.tgz" "oci://$OCI_REPOSITORY/charts"
       # Only now, because it also redirects installs to this registry.
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@49933ea5288caeca8642d1e84afbd3f7d6820020 # v4.4.0
         if: env.NPM_REGISTRY != ''
         with:
           node-version: 26

@@ -1,5 +1,5 @@
 // tier: default; needs: disk
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import process from 'node:process'
 import t, { type Test } from 'tap'
@@ -110,6 +110,13 @@ t.test("each part of a long schedule leaves a third of its job's time limit free
   for (const schedule of ['night', 'release'] as const)
     for (const part of partsOf(stepsOf(suites, schedule), job.strategy.matrix.part.length))
       t.ok(minutesOf(part) <= (job['timeout-minutes'] * 2) / 3, `${schedule}: ${minutesOf(part)}`)
+})
+
+t.test('the workflows pin each action by commit, because a tag can be moved', async t => {
+  for (const name of readdirSync('.github/workflows')) {
+    const text = readFileSync(`.github/workflows/${name}`, 'utf8')
+    t.equal(text.match(/uses: (?!\.\/|\S+@[0-9a-f]{40} ).*/g), null, name)
+  }
 })
 
 t.test('a case is an innermost test, or a test that fails by itself', async t => {
