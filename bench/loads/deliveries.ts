@@ -51,6 +51,8 @@ export class Deliveries {
   readonly dueMs: Float64Array
   /** Time of the first delivery, or NaN if it was not delivered. */
   readonly arrivedMs: Float64Array
+  /** Time at which the broker stored it in its queue. Any later time is the consumer's lag. */
+  readonly storedMs: Float64Array
   /** Distinct messages delivered. */
   arrived = 0
   /** Redeliveries. */
@@ -60,29 +62,39 @@ export class Deliveries {
     this.topic = topic
     this.dueMs = new Float64Array(count).fill(Number.NaN)
     this.arrivedMs = new Float64Array(count).fill(Number.NaN)
+    this.storedMs = new Float64Array(count).fill(Number.NaN)
   }
 
   get missing(): number {
     return this.dueMs.length - this.arrived
   }
 
-  take(id: number, nowMs: number): void {
+  take(id: number, storedMs: number, nowMs: number): void {
     if (!Number.isNaN(this.arrivedMs[id])) {
       this.doubled += 1
       return
     }
     this.arrivedMs[id] = nowMs
+    this.storedMs[id] = storedMs
     this.arrived += 1
   }
 
-  /** How late those were, in ms and ascending, that were due in [fromMs, toMs); of `sinceMs` or their time what is later. */
-  lateness(fromMs = 0, toMs = Number.POSITIVE_INFINITY, sinceMs = 0): Float64Array {
+  /**
+   * Returns how late the messages were that were due in [fromMs, toMs), in ms and ascending. It
+   * counts from their due time or `sinceMs`, whichever is later, until they were stored or arrived.
+   */
+  lateness(
+    until: 'storedMs' | 'arrivedMs',
+    fromMs = 0,
+    toMs = Number.POSITIVE_INFINITY,
+    sinceMs = 0
+  ): Float64Array {
     const late = new Float64Array(this.dueMs.length)
     let count = 0
     for (const [id, dueMs] of this.dueMs.entries()) {
-      const arrivedMs = this.arrivedMs[id]!
-      if (Number.isNaN(arrivedMs) || dueMs < fromMs || dueMs >= toMs) continue
-      late[count] = arrivedMs - Math.max(dueMs, sinceMs)
+      const atMs = this[until][id]!
+      if (Number.isNaN(atMs) || dueMs < fromMs || dueMs >= toMs) continue
+      late[count] = atMs - Math.max(dueMs, sinceMs)
       count += 1
     }
     return late.subarray(0, count).sort()
@@ -121,8 +133,8 @@ export class Consumer {
         .catch(() => null)
       if (response?.code === ResponseCode.SUCCESS) {
         const nowMs = Date.now()
-        for (const { body } of decodeStoredMessages(response.body!))
-          deliveries.take(body.readUInt32BE(), nowMs)
+        for (const { body, storeTimestamp } of decodeStoredMessages(response.body!))
+          deliveries.take(body.readUInt32BE(), storeTimestamp, nowMs)
         offset = Number(response.extFields?.['nextBeginOffset'])
       } else if (response?.code !== ResponseCode.PULL_NOT_FOUND) {
         await pause(AGAIN_MS)

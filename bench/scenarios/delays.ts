@@ -252,26 +252,28 @@ function lateLine(name: string, late: Float64Array): void {
   process.stdout.write(`${name.padEnd(42)} ${figures}\n`)
 }
 
-function report(fault: Fault | null): void {
-  process.stdout.write(
-    `\n${'ms after their time'.padEnd(42)}     count    p50    p99  p99.9   most  least\n`
-  )
+function report(fault: Fault | null, until: 'storedMs' | 'arrivedMs'): void {
+  const title = `ms from their time until ${until === 'storedMs' ? 'stored' : 'consumed'}`
+  process.stdout.write(`\n${title.padEnd(42)}     count    p50    p99  p99.9   most  least\n`)
   for (const [name, deliveries] of [
     ['levels', delayed],
     ['timers', timed]
   ] as const) {
     if (fault === null) {
-      lateLine(name, deliveries.lateness())
+      lateLine(name, deliveries.lateness(until))
       continue
     }
     const { killedMs, servingMs } = fault
-    lateLine(`${name}, due before the kill`, deliveries.lateness(0, killedMs - PROMISED_MS))
-    lateLine(`${name}, due meanwhile`, deliveries.lateness(killedMs - PROMISED_MS, servingMs))
+    lateLine(`${name}, due before the kill`, deliveries.lateness(until, 0, killedMs - PROMISED_MS))
+    lateLine(
+      `${name}, due meanwhile`,
+      deliveries.lateness(until, killedMs - PROMISED_MS, servingMs)
+    )
     lateLine(
       `${name}, due meanwhile, after its end`,
-      deliveries.lateness(killedMs - PROMISED_MS, servingMs, servingMs)
+      deliveries.lateness(until, killedMs - PROMISED_MS, servingMs, servingMs)
     )
-    lateLine(`${name}, due afterwards`, deliveries.lateness(servingMs))
+    lateLine(`${name}, due afterwards`, deliveries.lateness(until, servingMs))
   }
   process.stdout.write('\n')
 }
@@ -345,7 +347,8 @@ async function main(brokers: Brokers): Promise<boolean> {
   )
   if (fault !== null) print('of them sent again', load.again)
   print('event loop of this program itself late by at most, ms', (ownDelay.max / 1e6).toFixed(0))
-  report(fault)
+  report(fault, 'storedMs')
+  report(fault, 'arrivedMs')
   const early = [delayed, timed].reduce(
     (sum, { dueMs, arrivedMs }) =>
       sum + dueMs.reduce((count, due, id) => count + (arrivedMs[id]! < due - EARLY_MS ? 1 : 0), 0),
