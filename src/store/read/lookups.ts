@@ -33,9 +33,9 @@ import { SingleMessages, type SingleMessagesHost } from './singleMessages.ts'
 import type { WholeLog } from './wholeLog.ts'
 
 const MESSAGE_HEAD_BYTES = 40
-/** Number of messages that one `preload` reads, and the size above which it omits one. */
+/** Number of messages that one `preload` reads by default, and the limit of their bytes. */
 export const PRELOAD_MESSAGES = 64
-const PRELOAD_BYTES_MAX = 64 * 1024
+const PRELOAD_BYTES_MAX = PRELOAD_MESSAGES * 64 * 1024
 /** How long a round of work for many consumers waits for the bucket, ms. */
 const ROUND_WAIT_MS = 500
 /** Limit of the search for an entry with messages. */
@@ -165,15 +165,15 @@ export class Lookups {
   }
 
   /**
-   * Reads up to `PRELOAD_MESSAGES` local messages as one list, for a caller that then looks them up
-   * one after the other. Never rejects: those lookups report errors.
+   * Reads up to `max` local messages as one list, for a caller that then looks them up one after
+   * the other. It omits those that are too large. Never rejects: those lookups report errors.
    */
-  async preload(positions: readonly number[]): Promise<void> {
+  async preload(positions: readonly number[], max = PRELOAD_MESSAGES): Promise<void> {
     const { cachedPosition } = this.#host.log()
     const reads: Promise<unknown>[] = []
-    for (const position of positions.slice(0, PRELOAD_MESSAGES))
+    for (const position of positions.slice(0, max))
       if (position < cachedPosition && this.#isLocal(position))
-        reads.push(this.#singles.load(position, PRELOAD_BYTES_MAX))
+        reads.push(this.#singles.load(position, PRELOAD_BYTES_MAX / max))
     await Promise.allSettled(reads)
   }
 

@@ -13,6 +13,12 @@ const ENTRY_BYTES_MAX = 1_048_576
 const MOVE_BYTES_MAX = 262_144
 /** Number of items that are read in one event loop tick. They take about a millisecond. */
 const ITEMS_PER_TICK = 128
+/**
+ * Number of small messages that are read together, and their average size in bytes. Each read waits
+ * for the event loop twice, so with fewer a busy leader does not catch up on a backlog.
+ */
+const SMALL_PRELOAD_MESSAGES = 4 * PRELOAD_MESSAGES
+const SMALL_BYTES_MAX = 1_024
 /** Backoff after a failure, in ms. */
 export const RETRY_MS = 100
 /** Maximum number of tasks that wait until no entry is in flight. */
@@ -208,12 +214,14 @@ export class DueWork<T> {
     const done: T[] = []
     const messages: (MessageInput | null)[] = []
     let bytes = 0
-    for (let taken = 0; taken < items.length; ) {
+    for (let taken = 0, preloaded = 0; taken < items.length; ) {
       // Reads from memory resolve at once, so a backlog would block all clients.
       if (taken > 0 && taken % ITEMS_PER_TICK === 0) await endOfTick(this.#broker.platform.clock)
-      if (job.positionOf !== undefined && taken % PRELOAD_MESSAGES === 0) {
-        const positions = items.slice(taken, taken + PRELOAD_MESSAGES).map(job.positionOf)
-        await this.#broker.store.lookups.preload(positions)
+      if (job.positionOf !== undefined && taken === preloaded) {
+        const count = bytes < taken * SMALL_BYTES_MAX ? SMALL_PRELOAD_MESSAGES : PRELOAD_MESSAGES
+        preloaded += count
+        const positions = items.slice(taken, preloaded).map(job.positionOf)
+        await this.#broker.store.lookups.preload(positions, count)
       }
       const some = items.slice(taken, this.#concurrentEnd(job, items, taken))
       const prepared = await Promise.all(some.map(item => job.messageOf(item)))

@@ -44,6 +44,8 @@ class Fixture {
   /** How far the wall clock was set back, ms; store times do not follow it. */
   setBackMs = 0
   looks = 0
+  /** Number of messages in each read of the log. */
+  readonly reads: number[] = []
   #added = 0
   arrived: (earliestMs: number) => void = () => {}
   readonly service: TimerService
@@ -65,7 +67,7 @@ class Fixture {
       },
       lookups: {
         isDeleted: () => false,
-        preload: async () => {},
+        preload: async (positions: number[]) => void this.reads.push(positions.length),
         peekMessage: () => Buffer.alloc(1),
         timers: async (from: TimerRef, untilMs: number, max: number) => {
           this.looks += 1
@@ -168,6 +170,14 @@ async function leading(): Promise<Fixture> {
   await settled()
   return fixture
 }
+
+t.test('a new leader reads a backlog of small timers in few lists', async t => {
+  const fixture = new Fixture()
+  for (let i = 0; i < 1_984; i++) fixture.add(0)
+  fixture.lead()
+  while (fixture.appends.flatMap(({ timers }) => timers).length < 1_984) await fixture.pass(0)
+  t.strictSame(fixture.reads.slice(-5), [64, 256, 256, 256, 192], 'the first list shows the size')
+})
 
 t.test('a message is delivered when it is due, not before', async t => {
   const fixture = await leading()
