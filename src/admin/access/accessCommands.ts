@@ -1,6 +1,6 @@
 import { command } from '../cli/command.ts'
 import { readSecret } from '../cli/input.ts'
-import { boolean, integer, required, TARGET, value } from '../cli/options.ts'
+import { booleanOr, integer, required, TARGET, value } from '../cli/options.ts'
 import { atEach } from '../cli/reach.ts'
 import { table, timeText } from '../text/format.ts'
 import { applyToEachGroup, successText } from './groupChange.ts'
@@ -28,7 +28,7 @@ export const updateAclConfig = command({
     defaultGroupPerm: value('u', 'default group permission, likewise'),
     topicPerms: value('t', 'topic permissions, such as topicA=DENY,topicD=SUB'),
     groupPerms: value('g', 'group permissions, likewise'),
-    admin: value('m', 'true or false (default false)', boolean, false),
+    admin: booleanOr('m', 'true or false', false),
     keepOldSeconds: value(
       'k',
       'the replaced secret key stays valid for so many seconds; 0 ends it',

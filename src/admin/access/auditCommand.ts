@@ -1,7 +1,7 @@
 import { compareText } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
-import { flag, integer, TARGET, type Target, value } from '../cli/options.ts'
+import { flag, integerOr, TARGET, type Target, value } from '../cli/options.ts'
 
 const LIMIT = 100
 
@@ -13,7 +13,7 @@ export const auditTrail = command({
     ...TARGET,
     denials: flag('d', 'show denials instead of changes'),
     filter: value('f', 'only events that contain this, such as an account or a topic'),
-    limit: value('l', `number of events, up to 1000 (default ${LIMIT})`, integer, LIMIT)
+    limit: integerOr('l', 'number of events, up to 1000', LIMIT)
   },
   async *run(context, { denials, filter, limit, ...target }) {
     const query = { denials, filter: filter ?? '', limit }

@@ -47,6 +47,16 @@ export function value(
   return { short, takesValue: true, required: false, description, read }
 }
 
+/** Declares a whole number, and appends its default to the description. */
+export function integerOr(short: string, about: string, fallback: number): Option<number> {
+  return value(short, `${about} (default ${fallback})`, integer, fallback)
+}
+
+/** Declares `true` or `false`, and appends the default to the description. */
+export function booleanOr(short: string, about: string, fallback: boolean): Option<boolean> {
+  return value(short, `${about} (default ${fallback})`, boolean, fallback)
+}
+
 /** Declares a required option with a value. */
 export function required<T = string>(
   short: string,

@@ -2,7 +2,7 @@ import { type MessageQueue, subscribeQueues } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
-import { integer, value } from '../cli/options.ts'
+import { integer, integerOr, value } from '../cli/options.ts'
 import { table } from '../text/format.ts'
 
 const SECONDS = 10
@@ -27,14 +27,14 @@ export const bench = command({
   options: {
     topic: value('t', 'topic to send to; its consumers get these messages (default: a new one)'),
     clusterName: value('c', 'cluster for a new topic (default: the only one)'),
-    size: value('s', `bytes of each message (default ${BYTES})`, integer, BYTES),
+    size: integerOr('s', 'bytes of each message', BYTES),
     open: value(
       'o',
       `sends in flight (default ${DEFAULT_IN_FLIGHT}; 1: one after the other)`,
       integer,
       DEFAULT_IN_FLIGHT
     ),
-    duration: value('d', `seconds of sending (default ${SECONDS})`, integer, SECONDS)
+    duration: integerOr('d', 'seconds of sending', SECONDS)
   },
   async *run(context, { duration: seconds, open, size: bytes, ...options }) {
     const { admin } = context

@@ -2,7 +2,7 @@ import { type Admin, compareQueues, compareText, isRejection } from '../../clien
 import { ResponseCode } from '../../protocol/index.ts'
 import { command } from '../cli/command.ts'
 import { UsageError } from '../cli/errors.ts'
-import { BROKER_OR_CLUSTER, boolean, integer, required, TARGET, value } from '../cli/options.ts'
+import { BROKER_OR_CLUSTER, booleanOr, integerOr, required, TARGET } from '../cli/options.ts'
 import { atEach, fromEach } from '../cli/reach.ts'
 import { format, table, textOf, timeOr } from '../text/format.ts'
 import { progressValue, SOURCE, serverValue, settingsText } from '../text/values.ts'
@@ -33,18 +33,8 @@ export const updateBrokerConfig = command({
     ...TARGET,
     key: required('k', 'name of the setting'),
     value: required('v', 'its new value'),
-    updateAllBroker: value(
-      'a',
-      'with -c: false changes leaders only (default true)',
-      boolean,
-      true
-    ),
-    remember: value(
-      'r',
-      'with -c: false leaves out brokers that are down or added later (default true)',
-      boolean,
-      true
-    )
+    updateAllBroker: booleanOr('a', 'with -c: false changes leaders only', true),
+    remember: booleanOr('r', 'with -c: false leaves out brokers that are down or added later', true)
   },
   async *run(context, options) {
     const { key, value, clusterName } = options
@@ -120,9 +110,9 @@ export const brokerConsumeStats = command({
   example: '-b 127.0.0.1:30911',
   options: {
     brokerAddr: required('b', 'address of the broker, host:port'),
-    timeoutMillis: value('t', 'timeout, ms (default 50000)', integer, 50_000),
-    level: value('l', 'only queues with at least this lag, messages (default 0)', integer, 0),
-    order: value('o', 'ordered topics only, true or false (default false)', boolean, false)
+    timeoutMillis: integerOr('t', 'timeout, ms', 50_000),
+    level: integerOr('l', 'only queues with at least this lag, messages', 0),
+    order: booleanOr('o', 'ordered topics only, true or false', false)
   },
   async *run({ admin }, { brokerAddr, timeoutMillis, level, order }) {
     const list = await admin.brokers.consumeStats(brokerAddr, order, timeoutMillis)

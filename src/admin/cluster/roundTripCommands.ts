@@ -4,7 +4,7 @@ import { pause, reasonOf } from '../../platform/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { diagnose } from '../cli/diagnosis.ts'
 import { CommandError } from '../cli/errors.ts'
-import { boolean, integer, required, value } from '../cli/options.ts'
+import { booleanOr, integer, integerOr, required, value } from '../cli/options.ts'
 import { format, table, timeText } from '../text/format.ts'
 import { sendResultText, sendValue } from '../text/messageText.ts'
 import { brokersNamed } from './brokerNames.ts'
@@ -22,8 +22,8 @@ export const checkMsgSendRT = command({
   example: '-t TopicTest -a 10',
   options: {
     topic: required('t', 'topic to send to'),
-    amount: value('a', 'number of messages (default 100)', integer, 100),
-    size: value('s', 'bytes of each message (default 128)', integer, 128)
+    amount: integerOr('a', 'number of messages', 100),
+    size: integerOr('s', 'bytes of each message', 128)
   },
   async *run(context, { topic, amount, size }) {
     const body = Buffer.alloc(size, 'a')
@@ -64,8 +64,8 @@ export const sendMsgStatus = command({
   example: '-b RaftNode00 -c 5',
   options: {
     brokerName: required('b', 'name of the broker group, which is a topic too'),
-    messageSize: value('s', 'bytes of each message (default 128)', integer, 128),
-    count: value('c', 'number of messages (default 50)', integer, 50)
+    messageSize: integerOr('s', 'bytes of each message', 128),
+    count: integerOr('c', 'number of messages', 50)
   },
   async *run(context, { brokerName: topic, messageSize, count }) {
     const { platform } = context
@@ -94,12 +94,12 @@ export const clusterRT = command({
   description: 'Measure the send latency of all clusters repeatedly',
   example: '-a 10 -r 1',
   options: {
-    amount: value('a', 'messages to each broker group (default 100)', integer, 100),
-    size: value('s', 'bytes of each message (default 128)', integer, 128),
+    amount: integerOr('a', 'messages to each broker group', 100),
+    size: integerOr('s', 'bytes of each message', 128),
     cluster: value('c', 'one cluster (default all)'),
-    printLog: value('p', 'as lines of a log, true or false (default false)', boolean, false),
+    printLog: booleanOr('p', 'as lines of a log, true or false', false),
     machineRoom: value('m', 'name in those lines (default noname)'),
-    interval: value('i', 'interval, seconds (default 10)', integer, 10),
+    interval: integerOr('i', 'interval, seconds', 10),
     rounds: value('r', 'number of rounds (default: unlimited)', integer)
   },
   async *run(context, options) {

@@ -2,7 +2,7 @@ import { anyAddress, leaderAddress, type TopicRoute } from '../../client/index.t
 import { type BrokerStatsData, isGroupTopic } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
-import { flag, integer, required, value } from '../cli/options.ts'
+import { flag, integer, integerOr, required, value } from '../cli/options.ts'
 import { fromEach, unlessSilent } from '../cli/reach.ts'
 import { fieldsText, table, textOf } from '../text/format.ts'
 import { consumerGroupsOf, routeOrNull } from '../topics/topicQueries.ts'
@@ -112,7 +112,7 @@ export const queryCq = command({
     topic: required('t', 'name of the topic'),
     queue: required('q', 'number of the queue', integer),
     index: required('i', 'first entry', integer),
-    count: value('c', 'number of entries (default 10)', integer, 10),
+    count: integerOr('c', 'number of entries', 10),
     broker: value('b', 'query this broker, host:port'),
     consumer: value('g', 'consumer group whose filter is shown')
   },

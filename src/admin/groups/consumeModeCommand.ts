@@ -1,6 +1,6 @@
 import { command } from '../cli/command.ts'
 import { UsageError } from '../cli/errors.ts'
-import { integer, required, TARGET, value } from '../cli/options.ts'
+import { integerOr, required, TARGET } from '../cli/options.ts'
 import { atEach } from '../cli/reach.ts'
 
 /** Sets how clients of 5.x read a topic (SET_MESSAGE_REQUEST_MODE). */
@@ -13,12 +13,7 @@ export const setConsumeMode = command({
     topicName: required('t', 'name of the topic'),
     groupName: required('g', 'name of the consumer group'),
     mode: required('m', 'PULL or POP'),
-    popShareQueueNum: value(
-      'q',
-      'clients that share a queue by POP; 0 or less: all (default 0)',
-      integer,
-      0
-    )
+    popShareQueueNum: integerOr('q', 'clients that share a queue by POP; 0 or less: all', 0)
   },
   async *run(context, options) {
     const { topicName: topic, groupName: consumerGroup, popShareQueueNum } = options

@@ -10,7 +10,7 @@ import {
 } from '../../protocol/index.ts'
 import { type CommandContext, command, type WithAdmin } from '../cli/command.ts'
 import { CommandError, UsageError } from '../cli/errors.ts'
-import { boolean, integer, required, TARGET, value } from '../cli/options.ts'
+import { booleanOr, integerOr, required, TARGET, value } from '../cli/options.ts'
 import { atEach, fromAny, fromEach } from '../cli/reach.ts'
 import { fieldsText, format, table, textOf } from '../text/format.ts'
 import { deletedTopicText, hasTopic, parseAttributes } from '../topics/topicCommands.ts'
@@ -23,30 +23,15 @@ export const updateSubGroup = command({
   options: {
     ...TARGET,
     groupName: required('g', 'name of the consumer group'),
-    consumeEnable: value('s', 'may consume, true or false (default true)', boolean, true),
-    consumeFromMinEnable: value(
-      'm',
-      'may start at the first message (default false)',
-      boolean,
-      false
-    ),
-    consumeBroadcastEnable: value('d', 'may broadcast (default false)', boolean, false),
-    consumeMessageOrderly: value('o', 'consumes in order (default false)', boolean, false),
-    retryQueueNums: value('q', 'queues of the retry topic (default 1)', integer, 1),
-    retryMaxTimes: value(
-      'r',
-      'deliveries until a message is a dead letter (default 16)',
-      integer,
-      16
-    ),
-    brokerId: value('i', 'broker id to consume from (default 0)', integer, 0),
-    whichBrokerWhenConsumeSlowly: value(
-      'w',
-      'broker id for consumers that lag (default 1)',
-      integer,
-      1
-    ),
-    notifyConsumerIdsChanged: value('a', 'notify members of changes (default true)', boolean, true),
+    consumeEnable: booleanOr('s', 'may consume, true or false', true),
+    consumeFromMinEnable: booleanOr('m', 'may start at the first message', false),
+    consumeBroadcastEnable: booleanOr('d', 'may broadcast', false),
+    consumeMessageOrderly: booleanOr('o', 'consumes in order', false),
+    retryQueueNums: integerOr('q', 'queues of the retry topic', 1),
+    retryMaxTimes: integerOr('r', 'deliveries until a message is a dead letter', 16),
+    brokerId: integerOr('i', 'broker id to consume from', 0),
+    whichBrokerWhenConsumeSlowly: integerOr('w', 'broker id for consumers that lag', 1),
+    notifyConsumerIdsChanged: booleanOr('a', 'notify members of changes', true),
     groupRetryPolicy: value('p', 'retry intervals for 5.x clients, as JSON', parseRetryPolicy),
     attributes: value('', 'attributes, e.g. +key=value,-key2')
   },
@@ -85,7 +70,7 @@ export const deleteSubGroup = command({
   options: {
     ...TARGET,
     groupName: required('g', 'name of the consumer group'),
-    removeOffset: value('r', 'its offsets too, true or false (default false)', boolean, false)
+    removeOffset: booleanOr('r', 'its offsets too, true or false', false)
   },
   async *run(context, options) {
     const { groupName: group, clusterName } = options

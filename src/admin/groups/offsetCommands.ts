@@ -2,7 +2,7 @@ import { anyAddress, isRejection, type MessageQueue, queueKey } from '../../clie
 import { type OffsetWrapper, type QueueTable, ResponseCode } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError, UsageError } from '../cli/errors.ts'
-import { boolean, flag, integer, ROUTE, required, value } from '../cli/options.ts'
+import { booleanOr, flag, integer, ROUTE, required, value } from '../cli/options.ts'
 import { atEach, fromEach } from '../cli/reach.ts'
 import { parseTime, TIME_FORMATS, table } from '../text/format.ts'
 import { javaQueueOrder } from '../text/javaOrder.ts'
@@ -14,7 +14,7 @@ const NOW = -1
 const RESET_OPTIONS = {
   group: required('g', 'consumer group'),
   topic: required('t', 'topic'),
-  force: value('f', 'also move offsets forward, true or false (default true)', boolean, true)
+  force: booleanOr('f', 'also move offsets forward, true or false', true)
 }
 
 const ONLINE = table('%-40s  %-40s  %-40s%n', '#brokerName|#queueId|#offset')

@@ -8,7 +8,7 @@ import {
 } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
-import { boolean, required, value } from '../cli/options.ts'
+import { booleanOr, required, value } from '../cli/options.ts'
 import { atEach } from '../cli/reach.ts'
 import { routeOrNull } from '../topics/topicQueries.ts'
 import { hasGroupState } from './groupCommands.ts'
@@ -24,7 +24,7 @@ export const protectBacklog = command({
   example: '-g shipping',
   options: {
     ...GROUP_OPTIONS,
-    enable: value('e', 'false ends the protection (default true)', boolean, true)
+    enable: booleanOr('e', 'false ends the protection', true)
   },
   async *run(context, { group, cluster, enable }) {
     const changesOf = (released: readonly string[]): [string, string][] => {

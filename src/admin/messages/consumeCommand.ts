@@ -2,7 +2,15 @@ import { describeQueue, type MessageQueue, subscribeQueues } from '../../client/
 import { pause, reasonOf } from '../../platform/index.ts'
 import { type CommandContext, command, type Emit, emitted } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
-import { flag, integer, required, timestamp, type Values, value } from '../cli/options.ts'
+import {
+  flag,
+  integer,
+  integerOr,
+  required,
+  timestamp,
+  type Values,
+  value
+} from '../cli/options.ts'
 import { TIME_FORMATS, textOf, timeWithMillis } from '../text/format.ts'
 import { type MessageValue, messageValue, printedText } from '../text/messageText.ts'
 import { noteEmptyPull, offsetRange } from './printCommands.ts'
@@ -21,7 +29,7 @@ const OPTIONS = {
   consumerGroup: value('g', 'ignored: offsets are neither read nor stored'),
   beginTimestamp: value('s', `from this time: ${TIME_FORMATS}`, timestamp),
   endTimestamp: value('e', 'up to this time, likewise', timestamp),
-  MessageNumber: value('c', 'messages of each queue (default 128)', integer, COUNT_DEFAULT),
+  MessageNumber: integerOr('c', 'messages of each queue', COUNT_DEFAULT),
   follow: flag('', 'wait for new messages until Ctrl-C, from now on or from -s or -o')
 }
 

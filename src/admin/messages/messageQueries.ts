@@ -4,7 +4,16 @@ import { reasonOf } from '../../platform/index.ts'
 import { isLightQueue } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
-import { boolean, commaList, flag, integer, ROUTE, required, value } from '../cli/options.ts'
+import {
+  boolean,
+  commaList,
+  flag,
+  integer,
+  integerOr,
+  ROUTE,
+  required,
+  value
+} from '../cli/options.ts'
 import { fieldsText, format, table, textOf } from '../text/format.ts'
 import {
   messageLines,
@@ -121,7 +130,7 @@ export const queryMsgByKey = command({
       integer,
       Number.MAX_SAFE_INTEGER
     ),
-    maxNum: value('m', 'maximum number of messages (default 64)', integer, 64),
+    maxNum: integerOr('m', 'maximum number of messages', 64),
     keyType: value('p', 'K: -k is a key (default); T: -k is a tag'),
     ...ROUTE
   },

@@ -8,7 +8,7 @@ import {
 } from '../../client/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
-import { boolean, integer, required, timestamp, type Values, value } from '../cli/options.ts'
+import { booleanOr, integer, required, timestamp, type Values, value } from '../cli/options.ts'
 import { unlessSilent } from '../cli/reach.ts'
 import { format, TIME_FORMATS, textOf } from '../text/format.ts'
 import { javaQueueOrder } from '../text/javaOrder.ts'
@@ -66,7 +66,7 @@ export const printMsg = command({
     topic: required('t', 'name of the topic'),
     ...CHARSET,
     ...SELECTION,
-    printBody: value('d', 'print the bodies, true or false (default true)', boolean, true),
+    printBody: booleanOr('d', 'print the bodies, true or false', true),
     lmqParentTopic: value('l', 'if -t is a light message queue: its parent topic')
   },
   routedBy: ({ topic }) => topic,
@@ -161,14 +161,9 @@ export const printMsgByQueue = command({
     queueId: required('i', 'number of the queue', integer),
     ...CHARSET,
     ...SELECTION,
-    printMsg: value('p', 'print the messages, true or false (default false)', boolean, false),
-    printBody: value('d', 'print the bodies, true or false (default false)', boolean, false),
-    calculate: value(
-      'f',
-      'count the messages of each tag, true or false (default false)',
-      boolean,
-      false
-    )
+    printMsg: booleanOr('p', 'print the messages, true or false', false),
+    printBody: booleanOr('d', 'print the bodies, true or false', false),
+    calculate: booleanOr('f', 'count the messages of each tag, true or false', false)
   },
   async *run(context, options) {
     const { topic, brokerName, queueId, subExpression, printMsg, printBody } = options

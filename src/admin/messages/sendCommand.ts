@@ -3,7 +3,7 @@ import { reasonOf } from '../../platform/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
 import { readLines, readWhole } from '../cli/input.ts'
-import { boolean, flag, integer, oneOf, required, type Values, value } from '../cli/options.ts'
+import { booleanOr, flag, integer, oneOf, required, type Values, value } from '../cli/options.ts'
 import { table } from '../text/format.ts'
 import { sendValue } from '../text/messageText.ts'
 
@@ -29,7 +29,7 @@ const OPTIONS = {
   tags: value('c', 'tag of the message'),
   broker: value('b', 'broker group to send to'),
   qid: value('i', 'queue to send to, needs -b', integer),
-  msgTraceEnable: value('m', 'trace the message, true or false (default false)', boolean, false)
+  msgTraceEnable: booleanOr('m', 'trace the message, true or false', false)
 }
 
 export const sendMessage = command({

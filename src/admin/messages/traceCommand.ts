@@ -2,7 +2,7 @@ import type { MessageTrace } from '../../client/index.ts'
 import { SystemTopic } from '../../protocol/index.ts'
 import { command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
-import { integer, required, timestamp, value } from '../cli/options.ts'
+import { integerOr, required, timestamp, value } from '../cli/options.ts'
 import { TIME_FORMATS, table, timeText } from '../text/format.ts'
 
 const MESSAGES_MAX = 64
@@ -19,7 +19,7 @@ export const queryMsgTraceById = command({
     traceTopic: value('t', 'topic of the traces (default RMQ_SYS_TRACE_TOPIC)'),
     beginTimestamp: value('b', `traces from this time: ${TIME_FORMATS}`, timestamp),
     endTimestamp: value('e', 'up to this time, likewise', timestamp),
-    maxNum: value('c', 'maximum number of trace messages (default 64)', integer, MESSAGES_MAX)
+    maxNum: integerOr('c', 'maximum number of trace messages', MESSAGES_MAX)
   },
   routedBy: () => null,
   async *run(

@@ -8,7 +8,15 @@ import {
 import { RequestCode, ResponseCode, TopicConfig, TopicSysFlag } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError, UsageError } from '../cli/errors.ts'
-import { boolean, integer, required, TARGET, type Target, value } from '../cli/options.ts'
+import {
+  booleanOr,
+  integer,
+  integerOr,
+  required,
+  TARGET,
+  type Target,
+  value
+} from '../cli/options.ts'
 import { atEach, fromEach } from '../cli/reach.ts'
 import { deleteEntry } from '../cluster/kvEntries.ts'
 import { permText } from '../text/format.ts'
@@ -36,12 +44,12 @@ export const updateTopic = command({
   options: {
     ...TARGET,
     ...TOPIC,
-    readQueueNums: value('r', 'number of queues to read (default 8)', integer, 8),
-    writeQueueNums: value('w', 'number of queues to write (default 8)', integer, 8),
-    perm: value('p', 'permission: 2 write, 4 read, 6 both (default 6)', integer, 6),
-    order: value('o', 'ordered topic, true or false (default false)', boolean, false),
-    unit: value('u', 'unit topic, true or false (default false)', boolean, false),
-    hasUnitSub: value('s', 'has unit subscriptions, true or false (default false)', boolean, false),
+    readQueueNums: integerOr('r', 'number of queues to read', 8),
+    writeQueueNums: integerOr('w', 'number of queues to write', 8),
+    perm: integerOr('p', 'permission: 2 write, 4 read, 6 both', 6),
+    order: booleanOr('o', 'ordered topic, true or false', false),
+    unit: booleanOr('u', 'unit topic, true or false', false),
+    hasUnitSub: booleanOr('s', 'has unit subscriptions, true or false', false),
     attributes: value('a', 'attributes, e.g. +key=value,+key2=value2,-key3')
   },
   async *run(context, options) {
