@@ -116,6 +116,7 @@ export class CommandContext {
   /** If it has entries, the command ends with an error that names them. */
   readonly omissions = new Omissions()
   #admin: Admin | null = null
+  readonly #clients: (Producer | Client)[] = []
   #progressMs: number
   #hasBar = false
   #isMidLine = false
@@ -202,7 +203,7 @@ export class CommandContext {
     this.io.stderr(`${text}\n`)
   }
 
-  /** Returns a started producer, which the caller closes. `options` replace those of `admin`. */
+  /** Returns a started producer, which `close` closes. `options` replace those of `admin`. */
   async producer(
     group: string,
     options: Partial<ConstructorParameters<typeof Producer>[0]> = {}
@@ -215,21 +216,17 @@ export class CommandContext {
       ...this.invocation.credentials,
       ...options
     })
-    try {
-      await producer.start()
-    } catch (error) {
-      await producer.close()
-      throw error
-    }
+    this.#clients.push(producer)
+    await producer.start()
     return producer
   }
 
-  /** Returns a connected client, which the caller closes. */
-  connect(): Promise<Client> {
-    return connect([...this.nameServers], {
-      platform: this.platform,
-      ...this.invocation.credentials
-    })
+  /** Returns a connected client, which `close` closes. */
+  async connect(): Promise<Client> {
+    const options = { platform: this.platform, ...this.invocation.credentials }
+    const client = await connect([...this.nameServers], options)
+    this.#clients.push(client)
+    return client
   }
 
   /**
@@ -265,6 +262,7 @@ export class CommandContext {
     this.#endProgress()
     // Some of RocketMQ's outputs end without a newline, and scripts get them unchanged.
     if (this.#isMidLine && this.io.isTerminal === true) this.io.stderr('\n')
+    for (const client of this.#clients) await client.close()
     await this.#admin?.close()
   }
 }

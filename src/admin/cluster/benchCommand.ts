@@ -109,26 +109,22 @@ async function measureSends(
   const { clock } = context.platform
   const body = Buffer.alloc(bytes, 'x')
   const producer = await context.producer('PID_BENCH')
-  try {
-    // Opens the connections before the measurement.
-    await producer.send({ topic, body })
-    const latencies = new Latencies()
-    const beganMs = clock.monotonicMs()
-    const endMs = beganMs + seconds * 1_000
-    const sendLoop = async (): Promise<void> => {
-      for (let nowMs = clock.monotonicMs(); nowMs < endMs; ) {
-        await producer.send({ topic, body })
-        const thenMs = clock.monotonicMs()
-        latencies.add(thenMs - nowMs)
-        nowMs = thenMs
-        context.progress('sending', nowMs - beganMs, endMs - beganMs)
-      }
+  // Opens the connections before the measurement.
+  await producer.send({ topic, body })
+  const latencies = new Latencies()
+  const beganMs = clock.monotonicMs()
+  const endMs = beganMs + seconds * 1_000
+  const sendLoop = async (): Promise<void> => {
+    for (let nowMs = clock.monotonicMs(); nowMs < endMs; ) {
+      await producer.send({ topic, body })
+      const thenMs = clock.monotonicMs()
+      latencies.add(thenMs - nowMs)
+      nowMs = thenMs
+      context.progress('sending', nowMs - beganMs, endMs - beganMs)
     }
-    await Promise.all(Array.from({ length: open }, sendLoop))
-    return { count: latencies.count, tookMs: clock.monotonicMs() - beganMs, latencies }
-  } finally {
-    await producer.close()
   }
+  await Promise.all(Array.from({ length: open }, sendLoop))
+  return { count: latencies.count, tookMs: clock.monotonicMs() - beganMs, latencies }
 }
 
 /** Reads all queues concurrently, starting at `startOffsets`. Latencies are measured per pull. */

@@ -29,27 +29,23 @@ export const checkMsgSendRT = command({
     const body = Buffer.alloc(size, 'a')
     const { clock } = context.platform
     const producer = await context.producer('PID_CHECKMSGSENDRT')
-    try {
-      const queues = await producer.queues(topic)
-      let totalMs = 0
-      for (let at = 0; at < amount; at++) {
-        const queue = queues[at % queues.length]!
-        const startedMs = clock.monotonicMs()
-        await producer.send({ topic: queue.topic, body }, { queue })
-        const tookMs = Math.round(clock.monotonicMs() - startedMs)
-        // The first send includes the time to connect.
-        if (at > 0) totalMs += tookMs
-        yield {
-          type: 'send' as const,
-          brokerName: queue.brokerName,
-          queueId: queue.queueId,
-          tookMs
-        }
+    const queues = await producer.queues(topic)
+    let totalMs = 0
+    for (let at = 0; at < amount; at++) {
+      const queue = queues[at % queues.length]!
+      const startedMs = clock.monotonicMs()
+      await producer.send({ topic: queue.topic, body }, { queue })
+      const tookMs = Math.round(clock.monotonicMs() - startedMs)
+      // The first send includes the time to connect.
+      if (at > 0) totalMs += tookMs
+      yield {
+        type: 'send' as const,
+        brokerName: queue.brokerName,
+        queueId: queue.queueId,
+        tookMs
       }
-      yield { type: 'total' as const, meanMs: totalMs / Math.max(amount - 1, 1) }
-    } finally {
-      await producer.close()
     }
+    yield { type: 'total' as const, meanMs: totalMs / Math.max(amount - 1, 1) }
   },
   head: SENDS.head,
   text: row =>
@@ -73,17 +69,13 @@ export const sendMsgStatus = command({
     await brokersNamed(context, topic)
     const body = Buffer.alloc(messageSize, 'hello jodie')
     const producer = await context.producer('PID_SMSC')
-    try {
-      // Opens the connection before the measurement.
-      await producer.send({ topic, body: Buffer.alloc(16, 'hello jodie') })
-      for (let left = count; left > 0; left--) {
-        const startedMs = platform.clock.monotonicMs()
-        const result = await producer.send({ topic, body })
-        const tookMs = Math.round(platform.clock.monotonicMs() - startedMs)
-        yield { tookMs, ...sendValue(result) }
-      }
-    } finally {
-      await producer.close()
+    // Opens the connection before the measurement.
+    await producer.send({ topic, body: Buffer.alloc(16, 'hello jodie') })
+    for (let left = count; left > 0; left--) {
+      const startedMs = platform.clock.monotonicMs()
+      const result = await producer.send({ topic, body })
+      const tookMs = Math.round(platform.clock.monotonicMs() - startedMs)
+      yield { tookMs, ...sendValue(result) }
     }
   },
   text: sent => `rt=${sent.tookMs}ms, SendResult=${sendResultText(sent)}\n`
@@ -105,22 +97,18 @@ export const clusterRT = command({
   async *run(context, options) {
     const { cluster: requested, rounds } = options
     const producer = await context.producer('PID_CLUSTERRT')
-    try {
-      const { clusters } = await context.admin.nameServers.clusters()
-      if (requested !== null && !clusters.has(requested))
-        throw new CommandError(`cluster [${requested}] not exist`)
-      await context.groups(requested)
-      for (let round = 1; ; round++) {
-        for (const [clusterName, brokerNames] of clusters) {
-          if (requested !== null && clusterName !== requested) continue
-          for (const name of brokerNames)
-            yield { clusterName, ...(await measure(context, producer, name, options)) }
-        }
-        if (rounds !== null && round >= rounds) return
-        await pause(context.platform.clock, options.interval * 1_000)
+    const { clusters } = await context.admin.nameServers.clusters()
+    if (requested !== null && !clusters.has(requested))
+      throw new CommandError(`cluster [${requested}] not exist`)
+    await context.groups(requested)
+    for (let round = 1; ; round++) {
+      for (const [clusterName, brokerNames] of clusters) {
+        if (requested !== null && clusterName !== requested) continue
+        for (const name of brokerNames)
+          yield { clusterName, ...(await measure(context, producer, name, options)) }
       }
-    } finally {
-      await producer.close()
+      if (rounds !== null && round >= rounds) return
+      await pause(context.platform.clock, options.interval * 1_000)
     }
   },
   isEndless: ({ rounds }) => rounds === null,

@@ -33,7 +33,7 @@ export const copyMessages = command({
     const send = (message: ReceivedMessage): Promise<unknown> =>
       sendCopy(producer, message, { selectQueue: all => all[message.queue.queueId % all.length]! })
     const messages = inStoredOrder(queues, queue => messagesOf(context, queue, options))
-    yield { copied: await sendEach(messages, send).finally(() => producer.close()) }
+    yield { copied: await sendEach(messages, send) }
   },
   text: ({ copied }) => `Messages copied: ${copied}\n`
 })

@@ -18,17 +18,11 @@ export const resendDeadLetters = command({
     const requestedIds = new Set(ids?.split(',').map(id => id.trim().toUpperCase()))
     let resent = 0
     const client = await context.connect()
-    try {
-      for await (const { message, resend } of client.deadLetters(group, {
-        all: isSingle
-      })) {
-        if (isSingle && !requestedIds.delete(message.offsetMessageId)) continue
-        await resend()
-        resent += 1
-        if (isSingle && requestedIds.size === 0) break
-      }
-    } finally {
-      await client.close()
+    for await (const { message, resend } of client.deadLetters(group, { all: isSingle })) {
+      if (isSingle && !requestedIds.delete(message.offsetMessageId)) continue
+      await resend()
+      resent += 1
+      if (isSingle && requestedIds.size === 0) break
     }
     if (isSingle) await commitResolved(context, group)
     yield { group, resent, missingIds: [...requestedIds] }

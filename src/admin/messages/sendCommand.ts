@@ -45,14 +45,10 @@ export const sendMessage = command({
     if (count !== null && count > 1 && file === '-')
       throw new CommandError('standard input can be sent only once: leave out --count')
     const producer = await context.producer('PID_SENDMESSAGE', { trace: options.msgTraceEnable })
-    try {
-      const send = sender(context, producer, options)
-      yield body !== null && count === null
-        ? { type: 'message' as const, ...sendValue(await send(body, 1)) }
-        : { type: 'total' as const, sent: await sendEach(bodiesOf(context, options), send) }
-    } finally {
-      await producer.close()
-    }
+    const send = sender(context, producer, options)
+    yield body !== null && count === null
+      ? { type: 'message' as const, ...sendValue(await send(body, 1)) }
+      : { type: 'total' as const, sent: await sendEach(bodiesOf(context, options), send) }
   },
   text: result =>
     result.type === 'total'
