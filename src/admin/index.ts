@@ -5,7 +5,7 @@ export { type Command, type CommandContext, command, emitted } from './cli/comma
 export { type NamedCluster, saveContext } from './cli/contexts.ts'
 export { lacksAccount, readToolCredentials } from './cli/credentials.ts'
 export { type Diagnosis, diagnose, type Need } from './cli/diagnosis.ts'
-export { CommandError, UsageError } from './cli/errors.ts'
+export { CommandError, nullOn, UsageError } from './cli/errors.ts'
 export type { CommandIo, ToolCredentials } from './cli/io.ts'
 export {
   argument,
@@ -53,3 +53,4 @@ export { spreadTo } from './topics/spreadCommand.ts'
 export { finishStaticChange, growStaticTopic } from './topics/staticTopicCommands.ts'
 export { type SpreadChange, topicChangeText } from './topics/topicChanges.ts'
 export * as topicCommands from './topics/topicCommands.ts'
+export { routeOrNull } from './topics/topicQueries.ts'

@@ -124,8 +124,7 @@ async function eventsOf(
   text: string
 ): Promise<AuditEvent[]> {
   const responding = await source.brokers()
-  const { brokers } = await source.clusters()
-  const members = [...brokers.values()].flatMap(({ addresses }) => [...addresses.values()])
+  const members = await source.members()
   const lists = await Promise.all(
     (denials ? members : responding).map(address =>
       source.admin.auth.auditTrail(address, { denials, filter: text.trim() }).catch(error => {

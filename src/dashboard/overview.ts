@@ -1,5 +1,6 @@
 /** The figures of all topics and groups of a broker group, which the lists and charts share. */
-import { type Admin, ClientError, isRejection } from '../client/index.ts'
+import { nullOn } from '../admin/index.ts'
+import { type Admin, ClientError } from '../client/index.ts'
 import { type Clock, getOrInsert } from '../platform/index.ts'
 import {
   type ConsumeStatsList,
@@ -33,12 +34,8 @@ export async function queryOverview(
   const full = await admin.requester.caller
     .request(address, RequestCode.GET_OVERVIEW, {}, { timeoutMs: TIMEOUT_MS })
     .then(({ body }) => Overview.decode(body))
-    .catch((error: unknown) => {
-      // With access control, an unknown request may be denied instead.
-      const codes = [ResponseCode.REQUEST_CODE_NOT_SUPPORTED, ResponseCode.NO_PERMISSION]
-      if (codes.some(code => isRejection(error, code))) return null
-      throw error
-    })
+    // With access control, an unknown request may be denied instead.
+    .catch(nullOn(ResponseCode.REQUEST_CODE_NOT_SUPPORTED, ResponseCode.NO_PERMISSION))
   const overview = full ?? fromOffsets(await admin.brokers.consumeSums(address, TIMEOUT_MS))
   const lags = new Map<string, number>()
   for (const [group, topics] of overview.backlogs)

@@ -136,6 +136,12 @@ export class ClusterSource {
     return { clusters: new Map(clusters), brokers }
   }
 
+  /** Returns `host:port` of all registered brokers, including followers. */
+  async members(): Promise<string[]> {
+    const { brokers } = await this.clusters()
+    return [...brokers.values()].flatMap(({ addresses }) => [...addresses.values()])
+  }
+
   /** Returns all broker groups, including missing ones. */
   membership(): Promise<Membership> {
     return this.#shared.cached.clusters.get('')
@@ -226,8 +232,7 @@ export class ClusterSource {
 
   /** Returns the leader of a broker group. Rejects if there is none. */
   async leaderOf(broker: string): Promise<string> {
-    const data = (await this.clusters()).brokers.get(broker)
-    const address = data === undefined ? null : leaderAddress(data)
+    const address = leaderAddress((await this.clusters()).brokers.get(broker))
     if (address === null) throw new TextError('{0} has no leader', [broker])
     return address
   }

@@ -1,13 +1,17 @@
 /** Asks those who serve by the accounts whether a revocation is in effect. */
-import { type Admin, anyAddress, isRejection } from '../../client/index.ts'
+
+import { type Admin, anyAddress } from '../../client/index.ts'
 import { pause, reasonOf } from '../../platform/index.ts'
 import { type RaftStatusBody, ResponseCode, type SecretsStatus } from '../../protocol/index.ts'
 import { CommandContext } from '../cli/command.ts'
+import { nullOn } from '../cli/errors.ts'
 
 const ROUND_MS = 100
 /** How long a server may be out of reach, and how long one that responds may take, ms. */
 const ABSENT_MS = 5_000
 const PENDING_MS = 30_000
+
+const ifUnsupported = nullOn(ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
 
 type Poller = SecretsStatus['pollers'][number]
 
@@ -158,9 +162,4 @@ class Round {
     this.problems.add(problem)
     this.retryMs = Math.max(this.retryMs, retryMs)
   }
-}
-
-function ifUnsupported(error: unknown): null {
-  if (isRejection(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)) return null
-  throw error
 }

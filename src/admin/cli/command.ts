@@ -105,8 +105,6 @@ export interface Invocation {
   readonly commands: readonly Command[]
 }
 
-export type { WithAdmin } from './reach.ts'
-
 /** Connections and diagnostics of a running command. */
 export class CommandContext {
   readonly io: CommandIo

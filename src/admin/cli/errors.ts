@@ -1,3 +1,5 @@
+import { isRejection } from '../../client/index.ts'
+
 export class UsageError extends Error {
   override readonly name = 'UsageError'
 }
@@ -5,4 +7,12 @@ export class UsageError extends Error {
 /** A command failed. Prints one sentence on stderr; exit status 1. */
 export class CommandError extends Error {
   override readonly name = 'CommandError'
+}
+
+/** Returns a `catch` handler that turns rejections with these codes into null. */
+export function nullOn(...responseCodes: readonly number[]): (error: unknown) => null {
+  return error => {
+    if (responseCodes.some(code => isRejection(error, code))) return null
+    throw error
+  }
 }

@@ -8,10 +8,10 @@ import {
   SubscriptionGroupConfig,
   versionName
 } from '../../protocol/index.ts'
-import { type CommandContext, command, type WithAdmin } from '../cli/command.ts'
+import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError, UsageError } from '../cli/errors.ts'
 import { booleanOr, integerOr, required, TARGET, value } from '../cli/options.ts'
-import { atEach, fromAny, fromEach } from '../cli/reach.ts'
+import { atEach, fromAny, fromEach, type WithAdmin } from '../cli/reach.ts'
 import { fieldsText, format, table, textOf } from '../text/format.ts'
 import { deletedTopicText, hasTopic, parseAttributes } from '../topics/topicCommands.ts'
 import { routeOrNull } from '../topics/topicQueries.ts'

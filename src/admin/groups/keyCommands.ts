@@ -1,8 +1,8 @@
 /** Keys of topics that are ordered by key (docs/guides/order-by-key.md). */
-import { type Admin, isRejection, type KeyProgress, leaderAddress } from '../../client/index.ts'
+import { type Admin, type KeyProgress, leaderAddress } from '../../client/index.ts'
 import { isGroupTopic, ResponseCode } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
-import { CommandError } from '../cli/errors.ts'
+import { CommandError, nullOn } from '../cli/errors.ts'
 import { required, timestamp } from '../cli/options.ts'
 import { fromEach } from '../cli/reach.ts'
 import { printable, TIME_FORMATS, table, timeOr, timeText } from '../text/format.ts'
@@ -35,18 +35,15 @@ export async function keyProgressOf(
 ): Promise<KeyProgress | null> {
   if (isGroupTopic(topic)) return null
   const query = { group, topic, limit: KEYS_LISTED, ...(key === null ? {} : { key }) }
-  const fallbackIfNoKeys = <T>(error: unknown, fallback: T): T => {
-    if (NO_KEYS_CODES.some(code => isRejection(error, code))) return fallback
-    throw error
-  }
-  const route = await admin.route(topic).catch(error => fallbackIfNoKeys(error, null))
+  const ifNoKeys = nullOn(...NO_KEYS_CODES)
+  const route = await admin.route(topic).catch(ifNoKeys)
   const brokers = route?.brokers.map(leaderAddress) ?? []
   // Followers would hold the request, which would block a report that otherwise needs no leader.
   if (!brokers.every(address => address !== null)) return null
   const responses = await Promise.all(
     brokers
       .filter(at => !silent.has(at))
-      .map(at => admin.offsets.keyProgress(at, query).catch(error => fallbackIfNoKeys(error, null)))
+      .map(at => admin.offsets.keyProgress(at, query).catch(ifNoKeys))
   )
   const parts = responses.filter(part => part !== null)
   if (parts.length === 0) return null

@@ -3,7 +3,6 @@ import {
   anyAddress,
   type ConsumerConnection,
   compareQueues,
-  isRejection,
   type KeyProgress,
   queueKey
 } from '../../client/index.ts'
@@ -16,9 +15,9 @@ import {
   versionName
 } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
-import { CommandError } from '../cli/errors.ts'
+import { CommandError, nullOn } from '../cli/errors.ts'
 import { boolean, ROUTE, value } from '../cli/options.ts'
-import { fromAny, fromEach, unlessSilent } from '../cli/reach.ts'
+import { fromAny, fromEach, unlessSilent, type WithAdmin } from '../cli/reach.ts'
 import { format, table, textOf, timeOr } from '../text/format.ts'
 import { progressValue } from '../text/values.ts'
 import { logicalProgress } from '../topics/logicalRows.ts'
@@ -174,16 +173,8 @@ async function ownersOf(context: CommandContext, group: string): Promise<Map<str
   return owners
 }
 
-async function connectionOrNull(
-  context: CommandContext,
-  group: string
-): Promise<ConsumerConnection | null> {
-  try {
-    return await connectionOf(context, group, null)
-  } catch (error) {
-    if (isRejection(error, ResponseCode.CONSUMER_NOT_ONLINE)) return null
-    throw error
-  }
+function connectionOrNull(context: WithAdmin, group: string): Promise<ConsumerConnection | null> {
+  return connectionOf(context, group, null).catch(nullOn(ResponseCode.CONSUMER_NOT_ONLINE))
 }
 
 /** Yields each group that has a retry topic, either a regular or a POP one. */

@@ -22,8 +22,7 @@ export async function trackMessage(admin: Admin, query: TrackQuery): Promise<Clu
     named: MessageRef,
     groups: string[]
   ): Promise<ClusterTrack> => {
-    const data = brokers.get(brokerName)
-    const address = data === undefined ? null : leaderAddress(data)
+    const address = leaderAddress(brokers.get(brokerName))
     if (address === null) throw new ClientError('NO_LEADER', `${brokerName} has no leader`)
     const tracked = await admin.tracking.track(address, { ...named, groups })
     return { ...tracked, copies: tracked.copies.map(copy => ({ ...copy, brokerName, address })) }

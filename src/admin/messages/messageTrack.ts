@@ -8,7 +8,7 @@ import {
 } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import { ResponseCode } from '../../protocol/index.ts'
-import type { WithAdmin } from '../cli/command.ts'
+import type { WithAdmin } from '../cli/reach.ts'
 import { connectionOf } from '../groups/groupCommands.ts'
 import { consumerGroupsOf } from '../topics/topicQueries.ts'
 

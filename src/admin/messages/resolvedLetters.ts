@@ -1,7 +1,7 @@
 /** Determines which dead letters are resolved, that is, resent or discarded. */
+
 import {
   type Admin,
-  isRejection,
   leaderAddress,
   type MessageQueue,
   type ReceivedMessage,
@@ -17,7 +17,8 @@ import {
   retryTopic
 } from '../../protocol/index.ts'
 import type { CommandContext } from '../cli/command.ts'
-import { CommandError } from '../cli/errors.ts'
+import { CommandError, nullOn } from '../cli/errors.ts'
+import { routeOrNull } from '../topics/topicQueries.ts'
 
 /** Resolves to the queues of a group's dead letters, with their leaders. */
 export async function deadLetterQueues(
@@ -25,13 +26,10 @@ export async function deadLetterQueues(
   group: string,
   topic: string = dlqTopic(group)
 ): Promise<{ queue: MessageQueue; address: string }[]> {
-  const route = await admin.route(topic).catch((error: unknown) => {
-    if (isRejection(error, ResponseCode.TOPIC_NOT_EXIST)) return null
-    throw error
-  })
+  const route = await routeOrNull({ admin }, topic)
   return (route === null ? [] : subscribeQueues(route)).map(queue => {
     const broker = route!.brokers.find(({ brokerName }) => brokerName === queue.brokerName)
-    const address = broker === undefined ? null : leaderAddress(broker)
+    const address = leaderAddress(broker)
     if (address === null) throw new CommandError(`${queue.brokerName} has no leader`)
     return { queue, address }
   })
@@ -49,8 +47,7 @@ export async function deadLetterById(
 
 /** Resolves to the leader of the broker group that stores the message. */
 export async function leaderOf(admin: Admin, message: ReceivedMessage): Promise<string> {
-  const owner = await admin.messages.keeper(message)
-  const address = owner === undefined ? null : leaderAddress(owner)
+  const address = leaderAddress(await admin.messages.keeper(message))
   if (address === null)
     throw new CommandError(`the broker group of ${message.offsetMessageId} has no leader`)
   return address
@@ -119,13 +116,12 @@ export async function resentMsOf(
     ...popRetryTopics(poppedTopicOf(deadLetter.topic, group), group)
   ]
   for (const topic of topics) {
-    const copies = await admin.messages.byUniqueKey(topic, deadLetter.uniqueId).catch(error => {
-      if (isRejection(error, ResponseCode.TOPIC_NOT_EXIST)) return []
-      throw error
-    })
+    const copies = await admin.messages
+      .byUniqueKey(topic, deadLetter.uniqueId)
+      .catch(nullOn(ResponseCode.TOPIC_NOT_EXIST))
     // A Java producer that sends the same message object twice produces two messages with the same
     // id.
-    const resent = copies.find(
+    const resent = copies?.find(
       ({ reconsumeTimes, bornTimestamp, storeTimestamp }) =>
         reconsumeTimes === 0 &&
         bornTimestamp === deadLetter.bornMs &&

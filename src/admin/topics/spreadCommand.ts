@@ -1,4 +1,3 @@
-import { isRejection } from '../../client/index.ts'
 import {
   ConsumerOffsetSerializeWrapper,
   GatewayTopic,
@@ -8,7 +7,7 @@ import {
   type TopicConfig
 } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
-import { CommandError } from '../cli/errors.ts'
+import { CommandError, nullOn } from '../cli/errors.ts'
 import { required } from '../cli/options.ts'
 import { differingSettings } from '../cluster/differingSettings.ts'
 import { userTopics } from '../cluster/exportCommands.ts'
@@ -117,14 +116,10 @@ async function startAtZero(
     brokerName,
     queueId
   }))
-  try {
-    await callLeader(context, brokerName, at =>
-      Promise.all(queues.map(queue => context.admin.offsets.set(at, group, queue, 0)))
-    )
-  } catch (error) {
-    // A deleted group may have left its offsets behind.
-    if (!isRejection(error, ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST)) throw error
-  }
+  // A deleted group may have left its offsets behind.
+  await callLeader(context, brokerName, at =>
+    Promise.all(queues.map(queue => context.admin.offsets.set(at, group, queue, 0)))
+  ).catch(nullOn(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST))
 }
 
 /** Rejects a group that lacks users, because clients connect to it as soon as it has a topic. */

@@ -1,4 +1,4 @@
-import { type BrokerData, isRejection } from '../../client/index.ts'
+import type { BrokerData } from '../../client/index.ts'
 import {
   hasLogicalOffset,
   logicalOffset,
@@ -7,7 +7,7 @@ import {
   TopicRemappingDetailWrapper
 } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
-import { CommandError } from '../cli/errors.ts'
+import { CommandError, nullOn } from '../cli/errors.ts'
 import { boolean, commaList, integer, oneOf, required, type Values, value } from '../cli/options.ts'
 import { callAnyMember, callLeader } from '../cluster/leaders.ts'
 import { dropExpired } from './expiredSegments.ts'
@@ -205,14 +205,9 @@ export async function configsOf(
 ): Promise<Configs> {
   const configs: Configs = new Map()
   for (const { brokerName } of await context.admin.nameServers.clusterBrokers(null)) {
-    const config = await at(context, brokerName, async address => {
-      try {
-        return await context.admin.topics.config(address, topic)
-      } catch (error) {
-        if (isRejection(error, ResponseCode.TOPIC_NOT_EXIST)) return null
-        throw error
-      }
-    })
+    const config = await at(context, brokerName, address =>
+      context.admin.topics.config(address, topic).catch(nullOn(ResponseCode.TOPIC_NOT_EXIST))
+    )
     if (config === null) continue
     const { mappingDetail } = config
     if (mappingDetail === undefined)

@@ -7,7 +7,7 @@ import {
 } from '../../client/index.ts'
 import { RequestCode, ResponseCode, TopicConfig, TopicSysFlag } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
-import { CommandError, UsageError } from '../cli/errors.ts'
+import { CommandError, nullOn, UsageError } from '../cli/errors.ts'
 import {
   booleanOr,
   integer,
@@ -166,16 +166,10 @@ export async function hasTopic(
 ): Promise<boolean> {
   const { admin } = context
   const leaders = (await context.groups(cluster)).flatMap(group => leaderAddress(group) ?? [])
-  const found = await fromEach(context, leaders, async address => {
-    try {
-      await admin.topics.stats(address, name)
-      return true
-    } catch (error) {
-      if (!isRejection(error, ResponseCode.TOPIC_NOT_EXIST)) throw error
-      return false
-    }
-  })
-  if (found.includes(true)) return true
+  const found = await fromEach(context, leaders, address =>
+    admin.topics.stats(address, name).catch(nullOn(ResponseCode.TOPIC_NOT_EXIST))
+  )
+  if (found.some(stats => stats !== null)) return true
   // An earlier deletion may have missed a name server.
   const routed = await fromEach(context, admin.nameServers.addresses, async address => {
     const route = await admin.caller.call(address, RequestCode.GET_ROUTEINFO_BY_TOPIC, {

@@ -2,7 +2,6 @@ import {
   anyAddress,
   averageAllocation,
   compareQueues,
-  isRejection,
   type MessageQueue,
   subscribeQueues,
   type TopicRoute
@@ -13,10 +12,10 @@ import {
   ResponseCode,
   type TopicOffset
 } from '../../protocol/index.ts'
-import { command, type WithAdmin } from '../cli/command.ts'
-import { CommandError } from '../cli/errors.ts'
+import { command } from '../cli/command.ts'
+import { CommandError, nullOn } from '../cli/errors.ts'
 import { flag, nameList, ROUTE, required } from '../cli/options.ts'
-import { fromEach, unlessSilent } from '../cli/reach.ts'
+import { fromEach, unlessSilent, type WithAdmin } from '../cli/reach.ts'
 import { table, timeOr, timeWithMillis } from '../text/format.ts'
 import { javaQueueOrder } from '../text/javaOrder.ts'
 import { type RouteValue, routeText, routeValue } from '../text/routeText.ts'
@@ -137,13 +136,8 @@ export async function consumerGroupsOf(
   return [...new Set(groups.flat())]
 }
 
-export async function routeOrNull(context: WithAdmin, name: string): Promise<TopicRoute | null> {
-  try {
-    return await context.admin.route(name)
-  } catch (error) {
-    if (isRejection(error, ResponseCode.TOPIC_NOT_EXIST)) return null
-    throw error
-  }
+export function routeOrNull({ admin }: WithAdmin, name: string): Promise<TopicRoute | null> {
+  return admin.route(name).catch(nullOn(ResponseCode.TOPIC_NOT_EXIST))
 }
 
 export const allocateMQ = command({

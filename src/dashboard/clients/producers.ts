@@ -29,9 +29,7 @@ export async function loadProducers(
   source: ClusterSource,
   query: PageQuery
 ): Promise<TablePage<ProducerRow>> {
-  const { brokers } = await source.clusters()
-  const addresses = [...brokers.values()].flatMap(broker => [...broker.addresses.values()])
-  const tables = addresses.map(address =>
+  const tables = (await source.members()).map(address =>
     // Another broker may know what this one does not.
     source.admin.brokers.producers(address).catch(() => new Map<string, ProducerInfo[]>())
   )

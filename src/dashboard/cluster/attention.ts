@@ -65,9 +65,7 @@ export async function loadAttention(source: ClusterSource): Promise<Attention> {
 
 /** Adds the conditions that `mqadmin check` reports. */
 async function conditionsOf(source: ClusterSource, findings: Finding[]): Promise<void> {
-  const { brokers } = await source.clusters()
-  const addresses = [...brokers.values()].flatMap(broker => [...broker.addresses.values()])
-  const requests = addresses.map(async subject => {
+  const requests = (await source.members()).map(async subject => {
     for (const [key, detail] of await source.runtimeStats(subject)) {
       const [kind, name] = key.split('.')
       // The page lists each missing group once, from the name servers.

@@ -1,10 +1,10 @@
 import { z } from 'zod'
+import { nullOn } from '../../admin/index.ts'
 import {
   type ConsumerConnection,
   type ConsumeStats,
   compareQueues,
   compareText,
-  isRejection,
   type SubscriptionGroupConfig
 } from '../../client/index.ts'
 import {
@@ -170,10 +170,9 @@ export async function connections(
   group: string
 ): Promise<ConsumerConnection[]> {
   const requests = brokers.map(address =>
-    source.admin.topics.consumerConnection(address, group).catch((error: unknown) => {
-      if (isRejection(error, ResponseCode.CONSUMER_NOT_ONLINE)) return null
-      throw error
-    })
+    source.admin.topics
+      .consumerConnection(address, group)
+      .catch(nullOn(ResponseCode.CONSUMER_NOT_ONLINE))
   )
   const found = (await Promise.all(requests)).filter(connection => connection !== null)
   return found.sort((a, b) => b.connectionSet.length - a.connectionSet.length)

@@ -1,15 +1,14 @@
 /** Finds messages by a key or id in all topics. */
 import { html } from 'hono/html'
 import { z } from 'zod'
-import { anyAddress, isRejection, type ReceivedMessage } from '../../client/index.ts'
+import { anyAddress, isRejection } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import { type FoundMessage, ResponseCode } from '../../protocol/index.ts'
-import { NotFoundError } from '../errors.ts'
 import { type Html, type PageQuery, page, type View } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 import { messagePath, time, topicLink } from '../views/html.ts'
 import { groupStateRow, groupStatesOf } from './groupStates.ts'
-import { messageById } from './message.ts'
+import { messageOrNull } from './message.ts'
 import { messageRow, rowOf } from './search.ts'
 import { groupStateText } from './stateViews.ts'
 
@@ -114,15 +113,6 @@ async function search(
     hasMore: responses.some(({ hasMore }) => hasMore),
     next: unfinished.sort()[0] ?? '',
     failures
-  }
-}
-
-async function messageOrNull(source: ClusterSource, id: string): Promise<ReceivedMessage | null> {
-  try {
-    return await messageById(source, id)
-  } catch (error) {
-    if (error instanceof NotFoundError) return null
-    throw error
   }
 }
 

@@ -105,24 +105,30 @@ export function messageName({ keys, properties, messageId }: ReceivedMessage): s
   return keys.join(' ') || properties.get(MessageProperty.SHARDING_KEY) || messageId
 }
 
-/** Queries registered brokers only, because an id could point to any server in the network. */
+/** Like `messageOrNull`, but rejects with NotFoundError if there is no such message. */
 export async function messageById(source: ClusterSource, id: string): Promise<ReceivedMessage> {
+  const message = await messageOrNull(source, id)
+  if (message === null) throw new NotFoundError('No message {0}', [id])
+  return message
+}
+
+/** Queries registered brokers only, because an id could point to any server in the network. */
+export async function messageOrNull(
+  source: ClusterSource,
+  id: string
+): Promise<ReceivedMessage | null> {
   const { messages } = source.admin
   const host = parseOffsetMessageId(id)?.host
-  const { brokers } = await source.clusters()
-  const addresses = [...brokers.values()].flatMap(broker => [...broker.addresses.values()])
-  if (host !== undefined && !addresses.includes(hostText(host))) {
-    const found = await messages.atRegisteredBrokers(id)
-    if (found !== null) return found
-  } else if (host !== undefined) {
-    try {
-      return await messages.byOffsetId(id)
-    } catch (error) {
-      // The message may still exist if the broker does not respond or cannot read its bucket.
-      if (!(error instanceof ClientError && error.code === 'REFUSED')) throw error
-      const hasFailed = error.responseCode === ResponseCode.SYSTEM_ERROR
-      if (hasFailed && !error.message.includes('can not find message')) throw error
-    }
+  const addresses = await source.members()
+  if (host === undefined) return null
+  if (!addresses.includes(hostText(host))) return await messages.atRegisteredBrokers(id)
+  try {
+    return await messages.byOffsetId(id)
+  } catch (error) {
+    // The message may still exist if the broker does not respond or cannot read its bucket.
+    if (!(error instanceof ClientError && error.code === 'REFUSED')) throw error
+    const hasFailed = error.responseCode === ResponseCode.SYSTEM_ERROR
+    if (hasFailed && !error.message.includes('can not find message')) throw error
+    return null
   }
-  throw new NotFoundError('No message {0}', [id])
 }

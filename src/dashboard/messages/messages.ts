@@ -1,11 +1,11 @@
 import { z } from 'zod'
-import { isRejection, type ReceivedMessage } from '../../client/index.ts'
+import { nullOn } from '../../admin/index.ts'
+import type { ReceivedMessage } from '../../client/index.ts'
 import { ResponseCode } from '../../protocol/index.ts'
-import { NotFoundError } from '../errors.ts'
 import type { PageQuery } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 import { userTopics } from '../topics/topics.ts'
-import { messageById } from './message.ts'
+import { messageOrNull } from './message.ts'
 import { FILTER_FIELDS, messageRow, rowOf, searchBackwards, TIME_FIELDS } from './search.ts'
 
 /** Topics to choose from. */
@@ -69,10 +69,7 @@ export async function findByKeyOrId(
 ): Promise<ReceivedMessage[] | null> {
   const found = topic === '' ? [] : await queryByKey(source, topic, key)
   if (found === null || found.length > 0) return found
-  const message = await messageById(source, key).catch((error: unknown) => {
-    if (error instanceof NotFoundError) return null
-    throw error
-  })
+  const message = await messageOrNull(source, key)
   return message !== null && (topic === '' || message.queue.topic === topic) ? [message] : []
 }
 
@@ -81,14 +78,9 @@ async function queryByKey(
   topic: string,
   key: string
 ): Promise<ReceivedMessage[] | null> {
-  try {
-    const both = [admin.messages.byUniqueKey(topic, key), admin.messages.byKey({ topic, key })]
-    const found = new Map<string, ReceivedMessage>()
-    for (const message of (await Promise.all(both)).flat())
-      found.set(message.offsetMessageId, message)
-    return [...found.values()].sort((a, b) => b.storeTimestamp - a.storeTimestamp)
-  } catch (error) {
-    if (isRejection(error, ResponseCode.TOPIC_NOT_EXIST)) return null
-    throw error
-  }
+  const both = [admin.messages.byUniqueKey(topic, key), admin.messages.byKey({ topic, key })]
+  const lists = await Promise.all(both).catch(nullOn(ResponseCode.TOPIC_NOT_EXIST))
+  if (lists === null) return null
+  const found = new Map(lists.flat().map(message => [message.offsetMessageId, message]))
+  return [...found.values()].sort((a, b) => b.storeTimestamp - a.storeTimestamp)
 }

@@ -1,12 +1,12 @@
 import { z } from 'zod'
+import { routeOrNull } from '../../admin/index.ts'
 import {
   compareText,
-  isRejection,
   type MessageQueue,
   type ReceivedMessage,
   subscribeQueues
 } from '../../client/index.ts'
-import { DEAD_LETTER_REASON, ResponseCode } from '../../protocol/index.ts'
+import { DEAD_LETTER_REASON } from '../../protocol/index.ts'
 import { type PageQuery, timeOf } from '../page.ts'
 import type { BodyReader } from '../schemas/bodyReader.ts'
 import type { ClusterSource } from '../source.ts'
@@ -216,15 +216,11 @@ export async function* scanBackwards<T>(
 
 /** Returns the queues with a topic's messages; null if there is no such topic. */
 export async function queuesOf(
-  { admin }: ClusterSource,
+  source: ClusterSource,
   topic: string
 ): Promise<MessageQueue[] | null> {
-  try {
-    return subscribeQueues(await admin.route(topic))
-  } catch (error) {
-    if (isRejection(error, ResponseCode.TOPIC_NOT_EXIST)) return null
-    throw error
-  }
+  const route = await routeOrNull(source, topic)
+  return route && subscribeQueues(route)
 }
 
 interface Span {

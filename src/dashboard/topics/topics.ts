@@ -1,6 +1,6 @@
 import { z } from 'zod'
-import { compareText, isRejection, type TopicConfig, type TopicRoute } from '../../client/index.ts'
-import { ResponseCode } from '../../protocol/index.ts'
+import { routeOrNull } from '../../admin/index.ts'
+import { compareText, type TopicConfig, type TopicRoute } from '../../client/index.ts'
 import { NotFoundError } from '../errors.ts'
 import { lagsAt } from '../groups/lags.ts'
 import type { PageQuery } from '../page.ts'
@@ -85,11 +85,8 @@ export function topicPath({ topic }: { readonly topic: string }): string {
 }
 
 /** Rejects with NotFoundError if no route exists for the topic. */
-export async function routeOf({ admin }: ClusterSource, topic: string): Promise<TopicRoute> {
-  const route = await admin.route(topic).catch((error: unknown) => {
-    if (isRejection(error, ResponseCode.TOPIC_NOT_EXIST)) return null
-    throw error
-  })
+export async function routeOf(source: ClusterSource, topic: string): Promise<TopicRoute> {
+  const route = await routeOrNull(source, topic)
   if (route === null) throw new NotFoundError('No topic {0}', [topic])
   return route
 }

@@ -7,6 +7,7 @@ import {
   diagnose,
   flag,
   integer,
+  nullOn,
   oneOf,
   parseTime,
   required,
@@ -17,7 +18,7 @@ import {
   zonedTimeText
 } from '../../admin/index.ts'
 import type { LiveConfig, Settings } from '../../broker/index.ts'
-import { Admin, isRejection } from '../../client/index.ts'
+import { Admin } from '../../client/index.ts'
 import { keepingOwner, reasonOf } from '../../platform/index.ts'
 import { hostText, ResponseCode } from '../../protocol/index.ts'
 import type { BackupOptions, BackupSource, BackupTarget } from '../../store/index.ts'
@@ -303,9 +304,7 @@ async function assertGroupNotRunning(
     // The restored broker cannot start before this one has stopped and freed the address.
     if (leader === own && addresses!.size === 1) throw new Error('it is the broker to be replaced')
     // A dead machine stays listed for two minutes. A rejection also proves that it is alive.
-    await admin.brokers.raftStatus(leader).catch((error: unknown) => {
-      if (!isRejection(error, ResponseCode.NO_PERMISSION)) throw error
-    })
+    await admin.brokers.raftStatus(leader).catch(nullOn(ResponseCode.NO_PERMISSION))
     return leader
   }
   let failure = ''
