@@ -2,7 +2,6 @@ export type { ClusterTrack, LocatedCopy } from '../protocol/index.ts'
 export * as authCommands from './access/authCommands.ts'
 export * as quotaCommands from './access/quotaCommands.ts'
 export { type Command, type CommandContext, command, emitted } from './cli/command.ts'
-export { type NamedCluster, saveContext } from './cli/contexts.ts'
 export { lacksAccount, readToolCredentials } from './cli/credentials.ts'
 export { type Diagnosis, diagnose, type Need } from './cli/diagnosis.ts'
 export { CommandError, nullOn, UsageError } from './cli/errors.ts'
@@ -33,7 +32,7 @@ export * as groupCommands from './groups/groupCommands.ts'
 export * as keyCommands from './groups/keyCommands.ts'
 export { keyProgressOf } from './groups/keyCommands.ts'
 export * as offsetCommands from './groups/offsetCommands.ts'
-export { type InitRequest, type InitResult, initCluster } from './init/initCluster.ts'
+export { type InitRequest, initCluster } from './init/initCluster.ts'
 export {
   availableActions,
   trackMessage

@@ -11,20 +11,15 @@ const CONSUMER_GROUP = 'please_rename_unique_group_name_4'
 
 const PREFIX = 'org.apache.rocketmq.example.quickstart.'
 
-export interface QuickstartOptions {
-  /** Ends the consumer. Without it the consumer runs until the process ends. */
-  readonly stop?: Promise<void>
-}
-
 /**
  * Runs RocketMQ's quick start programs, by the class names passed to `tools.sh`. Resolves to the
- * exit status.
+ * exit status. `stop` ends the consumer. Without it the consumer runs until the process ends.
  */
 export async function runQuickstart(
   className: string,
   argv: readonly string[],
   io: CommandIo,
-  options: QuickstartOptions = {}
+  stop = new Promise<void>(() => {})
 ): Promise<number> {
   const program = className.startsWith(PREFIX) ? className.slice(PREFIX.length) : className
   try {
@@ -36,7 +31,7 @@ export async function runQuickstart(
     if (addresses.trim() === '')
       throw new Error('set NAMESRV_ADDR to the host:port of a name server')
     const nameServers = [...parseNameServers(addresses)]
-    return await run(io, nameServers, options)
+    return await run(io, nameServers, stop)
   } catch (error) {
     io.stderr(`${program}: ${reasonOf(error)}\n`)
     return 1
@@ -72,22 +67,13 @@ async function produce(io: CommandIo, nameServers: string[]): Promise<number> {
   return failed === 0 ? 0 : 1
 }
 
-async function consume(
-  io: CommandIo,
-  nameServers: string[],
-  options: QuickstartOptions
-): Promise<number> {
+async function consume(io: CommandIo, nameServers: string[], stop: Promise<void>): Promise<number> {
   let calls = 0
   const listener: MessageListener = messages => {
     // RocketMQ prints the name of one of its 20 threads.
     const thread = `ConsumeMessageThread_${CONSUMER_GROUP}_${(calls++ % 20) + 1}`
-    io.stdout(
-      format(
-        '%s Receive New Messages: %s %n',
-        thread,
-        listText(messages.map(message => messageText(message, null)))
-      )
-    )
+    const texts = messages.map(message => messageText(message, null))
+    io.stdout(`${thread} Receive New Messages: ${listText(texts)} \n`)
   }
   const consumer = new PushConsumer({
     group: CONSUMER_GROUP,
@@ -100,7 +86,7 @@ async function consume(
     consumer.subscribe(TOPIC)
     await consumer.start()
     io.stdout('Consumer Started.\n')
-    await (options.stop ?? new Promise<void>(() => {}))
+    await stop
     return 0
   } finally {
     await consumer.close()

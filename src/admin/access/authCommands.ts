@@ -147,16 +147,22 @@ export const confirmRevocations = command({
   text: successText('confirm revocations at')
 })
 
-/** Yields each leader's response and address. Reports missing groups even if the caller stops. */
-async function* readEach<T>(
+/**
+ * Returns the first leader's response that is neither null nor empty, with its address. Reports
+ * missing groups even if it stops before them.
+ */
+async function readFirst<T>(
   context: CommandContext,
   target: Target,
-  read: (address: string) => Promise<T>
-): AsyncGenerator<readonly [T, string]> {
+  read: (address: string) => Promise<T | null>
+): Promise<{ found: T; address: string } | null> {
   if (target.brokerAddr === null) await context.groups(target.clusterName)
-  yield* atEach(context, context.targets(target), async function* (address) {
-    yield [await read(address), address] as const
+  const responses = atEach(context, context.targets(target), async function* (address) {
+    const found = await read(address)
+    if (Array.isArray(found) ? found.length > 0 : found !== null) yield { found: found!, address }
   })
+  for await (const response of responses) return response
+  return null
 }
 
 export const getUser = command({
@@ -165,12 +171,9 @@ export const getUser = command({
   example: '-c RaftCluster -u shop',
   options: { ...TARGET, ...USERNAME },
   async *run(context, { username, ...target }) {
-    for await (const [user, address] of readEach(context, target, at =>
-      context.admin.auth.user(at, username)
-    )) {
-      if (user !== null) return yield [userValue(address, user)]
-    }
-    throw new CommandError(`there is no user ${username}`)
+    const first = await readFirst(context, target, at => context.admin.auth.user(at, username))
+    if (first === null) throw new CommandError(`there is no user ${username}`)
+    yield [userValue(first.address, first.found)]
   },
   text: usersText
 })
@@ -181,11 +184,8 @@ export const listUser = command({
   example: '-c RaftCluster',
   options: { ...TARGET, filter: value('f', 'only names that contain this') },
   async *run(context, { filter, ...target }) {
-    for await (const [users, address] of readEach(context, target, at =>
-      context.admin.auth.users(at, filter ?? '')
-    )) {
-      if (users.length > 0) return yield users.map(user => userValue(address, user))
-    }
+    const first = await readFirst(context, target, at => context.admin.auth.users(at, filter ?? ''))
+    if (first !== null) yield first.found.map(user => userValue(first.address, user))
   },
   text: (users, { clusterName }) =>
     usersText(users) +
@@ -301,12 +301,9 @@ export const getAcl = command({
   example: '-c RaftCluster -s User:shop',
   options: { ...TARGET, ...SUBJECT },
   async *run(context, { subject, ...target }) {
-    for await (const [acl] of readEach(context, target, at =>
-      context.admin.auth.acl(at, subject)
-    )) {
-      if (acl !== null) return yield entriesOf(acl)
-    }
-    throw new CommandError(`${subject} has no policies`)
+    const first = await readFirst(context, target, at => context.admin.auth.acl(at, subject))
+    if (first === null) throw new CommandError(`${subject} has no policies`)
+    yield entriesOf(first.found)
   },
   text: aclsText
 })
@@ -321,11 +318,10 @@ export const listAcl = command({
     resource: value('r', 'only resources whose names contain this')
   },
   async *run(context, { subject, resource, ...target }) {
-    for await (const [acls] of readEach(context, target, at =>
+    const first = await readFirst(context, target, at =>
       context.admin.auth.acls(at, subject ?? '', resource ?? '')
-    )) {
-      if (acls.length > 0) return yield acls.flatMap(entriesOf)
-    }
+    )
+    if (first !== null) yield first.found.flatMap(entriesOf)
   },
   text: aclsText
 })

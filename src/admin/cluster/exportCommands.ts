@@ -172,7 +172,6 @@ export const exportMetrics = command({
   text: exportText
 })
 
-/** Warns that a broker group is missing from the export, and sets a failure status. */
 /** Returns the broker names by the address of their leader. Other groups become omissions. */
 function leadersOf({ omissions }: CommandContext, groups: BrokerData[]): Map<string, string> {
   const leaders = new Map<string, string>()

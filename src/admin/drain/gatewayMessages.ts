@@ -198,9 +198,7 @@ class Count {
   /** Counts the messages that match a reader's filter. Most offline sessions have missed none. */
   async #search({ queue, key, start, end, readers }: Range): Promise<Missed> {
     const { admin, platform } = this.#context
-    const known =
-      searches.get(this.#context) ?? new Map<string, { query: string; pending: Missed }>()
-    searches.set(this.#context, known)
+    const known = getOrInsert(searches, this.#context, () => new Map())
     const query = JSON.stringify([start, end, ...readers])
     if (known.get(key)?.query === query) return known.get(key)!.pending
     const filters = new LevelTree<{ offset: number; clientId: string }>()

@@ -1,4 +1,5 @@
 /** The steps that move the values of the MQTT and JMS gateways. */
+
 import {
   GATEWAY_HOMES,
   GatewayHome,
@@ -7,6 +8,7 @@ import {
   publishGroups,
   spreadOf
 } from '../../client/parts.ts'
+import { getOrInsert } from '../../platform/index.ts'
 import {
   GatewayTopic,
   HEARTBEATS_SPACE,
@@ -216,10 +218,7 @@ export const retainedMessages: ToolStep = {
   async move(context, brokerName, targets) {
     for (const topic of await topicsToCopy(context, brokerName)) {
       await uncopied(context, brokerName, targets, topic, true)
-      copiedTopics.set(
-        context,
-        (copiedTopics.get(context) ?? new Set<string>()).add(`${brokerName} ${topic}`)
-      )
+      getOrInsert(copiedTopics, context, () => new Set()).add(`${brokerName} ${topic}`)
     }
   }
 }

@@ -165,17 +165,12 @@ async function offsetsOrDefaults(
   reset: Reset,
   address: string,
   table: QueueTable<OffsetWrapper>
-): Promise<QueueTable<OffsetWrapper>> {
+): Promise<QueueTable<Pick<OffsetWrapper, 'brokerOffset' | 'consumerOffset'>>> {
   if (table.length > 0) return table
   const stats = await context.admin.topics.stats(address, reset.topic)
   return stats.offsetTable.map(([queue, offset]) => [
     queue,
-    {
-      brokerOffset: offset.maxOffset,
-      consumerOffset: offset.minOffset,
-      lastTimestamp: 0,
-      pullOffset: 0
-    }
+    { brokerOffset: offset.maxOffset, consumerOffset: offset.minOffset }
   ])
 }
 

@@ -1,4 +1,4 @@
-import type { MessageTrace } from '../../client/index.ts'
+import { groupBy } from '../../platform/index.ts'
 import { SystemTopic } from '../../protocol/index.ts'
 import { command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
@@ -35,12 +35,9 @@ export const queryMsgTraceById = command({
     })
     if (traces.length === 0)
       throw new CommandError(`no trace of the message ${msgId}: is tracing enabled in its clients?`)
-    const consumed = new Map<string, MessageTrace[]>()
-    for (const trace of traces) {
-      if (trace.kind === 'sent') yield [trace]
-      else consumed.set(trace.group, [...(consumed.get(trace.group) ?? []), trace])
-    }
-    yield* consumed.values()
+    for (const trace of traces) if (trace.kind === 'sent') yield [trace]
+    const consumed = traces.filter(({ kind }) => kind !== 'sent')
+    yield* groupBy(consumed, ({ group }) => group).values()
   },
   text(traces) {
     const [{ of }, type] = traces[0]!.kind === 'sent' ? [SENT, 'Pub'] : [CONSUMED, 'Sub']

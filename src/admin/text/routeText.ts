@@ -26,18 +26,14 @@ export function routeText(route: RouteValue): string {
     const pairs = [...broker.brokerAddrs].map(([id, address]) => `${id}:${JSON.stringify(address)}`)
     return object(3, [
       ['brokerAddrs', pairs.length === 0 ? '{}' : `{${pairs.join(',')}\n${tabs(3)}}`],
-      ['brokerName', JSON.stringify(broker.brokerName)],
-      ['cluster', JSON.stringify(broker.cluster)]
+      ...jsonFields(broker, 'brokerName', 'cluster')
     ])
   })
   const queues = route.queueDatas.map(data =>
-    object(3, [
-      ['brokerName', JSON.stringify(data.brokerName)],
-      ['perm', String(data.perm)],
-      ['readQueueNums', String(data.readQueueNums)],
-      ['topicSysFlag', String(data.topicSysFlag)],
-      ['writeQueueNums', String(data.writeQueueNums)]
-    ])
+    object(
+      3,
+      jsonFields(data, 'brokerName', 'perm', 'readQueueNums', 'topicSysFlag', 'writeQueueNums')
+    )
   )
   const fields: [string, string][] = [
     ['brokerDatas', list(brokers)],
@@ -53,17 +49,17 @@ function mappingsText(registered: LogicalQueues['registered']): string {
   const mappings = [...registered].map(([brokerName, mapping]): [string, string] => {
     const pairs = [...mapping.currIdMap].map(([id, physicalId]) => `${id}:${physicalId}`)
     const text = object(3, [
-      ['bname', JSON.stringify(mapping.bname)],
+      ...jsonFields(mapping, 'bname'),
       ['currIdMap', `{${pairs.join(',')}\n${tabs(3)}}`],
-      ['dirty', String(mapping.dirty)],
-      ['epoch', String(mapping.epoch)],
-      ['scope', JSON.stringify(mapping.scope)],
-      ['topic', JSON.stringify(mapping.topic)],
-      ['totalQueues', String(mapping.totalQueues)]
+      ...jsonFields(mapping, 'dirty', 'epoch', 'scope', 'topic', 'totalQueues')
     ])
     return [brokerName, text]
   })
   return object(2, mappings)
+}
+
+function jsonFields<T>(item: T, ...names: readonly (keyof T & string)[]): [string, string][] {
+  return names.map(name => [name, JSON.stringify(item[name])])
 }
 
 /** `depth` is the indentation level of the fields. */
