@@ -50,18 +50,13 @@ export const AUDIT_PAGES = [
       title: view.translate('Audit log'),
       links: linksOf('/audit', view),
       body: html`${search(view, 'Search by user or command')}
-${table(
-  view,
-  [
-    { title: 'Time', of: ({ atMs }) => time(atMs) },
-    { title: 'User', of: ({ user }) => user },
-    { title: 'Change', of: ({ effect }) => effect.join(' ') },
-    { title: 'Outcome', of: ({ outcome }) => outcome },
-    { title: 'Command', of: ({ commands }) => html`<code>${commands.join('\n')}</code>` }
-  ],
-  part.rows,
-  'No changes yet.'
-)}${pager(view, part)}`
+${table(view, { rows: part.rows, empty: 'No changes yet.' }, [
+  { title: 'Time', of: ({ atMs }) => time(atMs) },
+  { title: 'User', of: ({ user }) => user },
+  { title: 'Change', of: ({ effect }) => effect.join(' ') },
+  { title: 'Outcome', of: ({ outcome }) => outcome },
+  { title: 'Command', of: ({ commands }) => html`<code>${commands.join('\n')}</code>` }
+])}${pager(view, part)}`
     })
   })
 ]
@@ -89,26 +84,21 @@ function trailPage(
       title: view.translate(title),
       links: linksOf(path, view),
       body: html`${search(view, 'Search by user or resource')}
-${table<AuditEvent>(
-  view,
-  [
-    { title: 'Time', of: event => time(Date.parse(event.time)) },
-    {
-      title: 'User',
-      of: ({ account, onBehalfOf: user }) => (user ? `${account} (${user})` : account)
-    },
-    { title: 'Address', of: ({ address }) => address },
-    {
-      title: 'Command',
-      of: ({ action, details = '' }) => html`${action} <code class="long">${details}</code>`
-    },
-    { title: 'Resource', of: ({ resource }) => resource },
-    { title: 'Outcome', of: outcomeText },
-    { title: 'Broker', of: ({ server }) => server }
-  ],
-  part.rows,
-  'No events.'
-)}${pager(view, part)}`
+${table(view, { rows: part.rows, empty: 'No events.' }, [
+  { title: 'Time', of: event => time(Date.parse(event.time)) },
+  {
+    title: 'User',
+    of: ({ account, onBehalfOf: user }) => (user ? `${account} (${user})` : account)
+  },
+  { title: 'Address', of: ({ address }) => address },
+  {
+    title: 'Command',
+    of: ({ action, details = '' }) => html`${action} <code class="long">${details}</code>`
+  },
+  { title: 'Resource', of: ({ resource }) => resource },
+  { title: 'Outcome', of: outcomeText },
+  { title: 'Broker', of: ({ server }) => server }
+])}${pager(view, part)}`
     })
   })
 }

@@ -23,47 +23,29 @@ function aclBody({ isOn, users, policies }: Acl, view: View): Html {
   const { translate } = view
   return html`${isOn ? '' : html`<p class="notice">${translate('No broker checks users yet: see authenticationEnabled.')}</p>`}
 ${search(view, 'Search by user or resource')}
-<h2>${translate('Users')}</h2>
-${table<User>(
-  view,
-  [
-    { title: 'User', of: ({ name }) => name },
-    { title: 'Type', of: ({ type }) => translateIfKnown(type, view) },
-    { title: 'State', of: ({ status }) => translateIfKnown(status, view) },
-    { title: 'Brokers', of: locationText },
-    { title: 'Actions', of: user => userLinks(user, view) }
-  ],
-  users,
-  'No users.'
-)}
-<h2>${translate('Policies')}</h2>
-${table<Policy>(
-  view,
-  [
-    { title: 'Subject', of: ({ subject }) => subject },
-    { title: 'Resource', of: ({ resource }) => resource },
-    { title: 'Permissions', of: ({ actions }) => actions.join(', ') },
-    { title: 'Decision', of: ({ decision }) => translateIfKnown(decision, view) },
-    { title: 'From', of: ({ sourceIps }) => sourceIps.join(', ') || translate('everywhere') },
-    { title: 'Brokers', of: locationText },
-    { title: 'Actions', of: policy => policyLinks(policy, view) }
-  ],
-  policies,
-  'No policies.'
-)}`
+${table(view, { title: 'Users', rows: users, empty: 'No users.' }, [
+  { title: 'User', of: ({ name }) => name },
+  { title: 'Type', of: ({ type }) => translateIfKnown(type, view) },
+  { title: 'State', of: ({ status }) => translateIfKnown(status, view) },
+  { title: 'Brokers', of: locationText },
+  { title: 'Actions', of: user => userLinks(user, view) }
+])}
+${table(view, { title: 'Policies', rows: policies, empty: 'No policies.' }, [
+  { title: 'Subject', of: ({ subject }) => subject },
+  { title: 'Resource', of: ({ resource }) => resource },
+  { title: 'Permissions', of: ({ actions }) => actions.join(', ') },
+  { title: 'Decision', of: ({ decision }) => translateIfKnown(decision, view) },
+  { title: 'From', of: ({ sourceIps }) => sourceIps.join(', ') || translate('everywhere') },
+  { title: 'Brokers', of: locationText },
+  { title: 'Actions', of: policy => policyLinks(policy, view) }
+])}`
 }
 
 function translateIfKnown(text: string, { translate }: View): string {
   return isText(text) ? translate(text) : text
 }
 
-function locationText({
-  cluster,
-  brokers
-}: {
-  cluster: string
-  brokers: readonly string[]
-}): string {
+function locationText({ cluster, brokers }: User | Policy): string {
   return `${cluster} / ${brokers.join(', ')}`
 }
 

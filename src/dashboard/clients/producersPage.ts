@@ -15,6 +15,10 @@ export const PRODUCER_PAGES = [
       body: html`${search(view, 'Search by group, id or address')}
 ${table(
   view,
+  {
+    rows: part.rows,
+    empty: view.query.of('q').trim() === '' ? 'No producer is connected.' : 'No producer matches.'
+  },
   [
     { title: 'Group name', of: ({ group }) => noWrap(group) },
     { title: 'Client', of: ({ clientId }) => noWrap(clientId) },
@@ -22,9 +26,7 @@ ${table(
     { title: 'Language', of: ({ language }) => language },
     { title: 'Version', of: ({ version }) => version || UNKNOWN },
     { title: 'Last heartbeat', of: ({ lastMs }) => time(lastMs) }
-  ],
-  part.rows,
-  view.query.of('q').trim() === '' ? 'No producer is connected.' : 'No producer matches.'
+  ]
 )}${pager(view, part)}`
     })
   })

@@ -19,17 +19,15 @@ type Share = BrokerDetails['memory'][number]
 
 function memoryTable(shares: readonly Share[], view: View): Html {
   const mib = (bytes: number): string => `${(bytes / 2 ** 20).toFixed(1)} MiB`
-  const columns = [
-    { title: 'Share', of: ({ share }: Share) => share },
+  return table(view, { title: 'Memory', rows: shares, empty: 'Nothing matches.' }, [
+    { title: 'Share', of: ({ share }) => share },
     {
       title: 'Used',
-      of: ({ usedBytes, limitBytes }: Share) =>
+      of: ({ usedBytes, limitBytes }) =>
         `${mib(usedBytes)} (${Math.round((100 * usedBytes) / limitBytes)} %)`
     },
-    { title: 'Limit', of: ({ limitBytes }: Share) => mib(limitBytes) }
-  ] as const
-  return html`<h2>${view.translate('Memory')}</h2>
-${table(view, columns, shares, 'Nothing matches.')}`
+    { title: 'Limit', of: ({ limitBytes }) => mib(limitBytes) }
+  ])
 }
 
 function brokerBody(
@@ -49,8 +47,6 @@ function brokerBody(
   ])}
 ${search(view, 'Search by name')}
 ${memory.length === 0 ? '' : memoryTable(memory, view)}
-<h2>${translate('Runtime statistics')}</h2>
-${table(view, [name, value], stats, 'Nothing matches.')}
-<h2>${translate('Settings')}</h2>
-${table(view, view.mayChange ? [name, value, change] : [name, value], settings, 'Nothing matches.')}`
+${table(view, { title: 'Runtime statistics', rows: stats, empty: 'Nothing matches.' }, [name, value])}
+${table(view, { title: 'Settings', rows: settings, empty: 'Nothing matches.' }, view.mayChange ? [name, value, change] : [name, value])}`
 }

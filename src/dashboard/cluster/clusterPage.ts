@@ -6,6 +6,7 @@ import {
   actionLink,
   duration,
   number,
+  numberColumn,
   percent,
   table,
   UNKNOWN,
@@ -94,54 +95,31 @@ function brokerGroup(group: BrokerGroup, view: View): Html {
   return html`<section><div class="title"><h2>${cluster} / ${name}</h2>
 <div class="links">${mayChange ? actionLink(view, 'addMember', 'Add member', { broker: name }) : ''}</div></div>
 <p>${leader === null ? html`<strong class="bad">${translate('No leader')}</strong>` : translate('Led by {0}', leader)}${term === null ? '' : html`, ${translate('term {0}', term)}`}${featureLevel === null ? '' : html`, ${translate('feature level {0}', featureLevel)}`}${leaderless === '' ? '' : `: ${leaderless}`}</p>
-${table<Member>(
-  view,
-  [
-    { title: 'Node', of: ({ nodeId, brokerId }) => nodeId ?? String(brokerId ?? UNKNOWN) },
-    { title: 'State', of: member => state(member, view) },
-    { title: 'Address', of: member => addressLink(member, view) },
-    { title: 'Entries behind', of: ({ behind }) => number(behind), isNumber: true },
-    { title: 'In/s', of: ({ stats }) => number(stats?.putTps), isNumber: true },
-    { title: 'Out/s', of: ({ stats }) => number(stats?.getTps), isNumber: true },
-    {
-      title: 'In today',
-      of: ({ stats: f }) => days(f?.putToday, f?.putYesterday, view),
-      isNumber: true
-    },
-    {
-      title: 'Out today',
-      of: ({ stats: f }) => days(f?.getToday, f?.getYesterday, view),
-      isNumber: true
-    },
-    {
-      title: 'Delivery p99, ms',
-      of: ({ stats }) => latencyBound(stats?.deliveryP99Ms),
-      isNumber: true
-    },
-    { title: 'Busy', of: ({ stats }) => percent(stats?.utilization), isNumber: true },
-    { title: 'Disk', of: ({ stats }) => percent(stats?.diskUsed), isNumber: true },
-    ...(mayChange
-      ? [{ title: 'Actions' as const, of: (member: Member) => memberLinks(member, group, view) }]
-      : [])
-  ],
-  members,
-  'No broker is registered with the name servers.'
-)}${group.drain === null ? '' : drainSection(name, group.drain, view)}</section>`
+${table(view, { rows: members, empty: 'No broker is registered with the name servers.' }, [
+  { title: 'Node', of: ({ nodeId, brokerId }) => nodeId ?? String(brokerId ?? UNKNOWN) },
+  { title: 'State', of: member => state(member, view) },
+  { title: 'Address', of: member => addressLink(member, view) },
+  numberColumn('Entries behind', ({ behind }) => behind),
+  numberColumn('In/s', ({ stats }) => stats?.putTps),
+  numberColumn('Out/s', ({ stats }) => stats?.getTps),
+  numberColumn('In today', ({ stats: f }) => days(f?.putToday, f?.putYesterday, view)),
+  numberColumn('Out today', ({ stats: f }) => days(f?.getToday, f?.getYesterday, view)),
+  numberColumn('Delivery p99, ms', ({ stats }) => latencyBound(stats?.deliveryP99Ms)),
+  numberColumn('Busy', ({ stats }) => percent(stats?.utilization)),
+  numberColumn('Disk', ({ stats }) => percent(stats?.diskUsed)),
+  ...(mayChange
+    ? [{ title: 'Actions' as const, of: (member: Member) => memberLinks(member, group, view) }]
+    : [])
+])}${group.drain === null ? '' : drainSection(name, group.drain, view)}</section>`
 }
 
 function proxyTable(proxies: readonly ProxyRow[], view: View): Html {
   const { translate } = view
-  return html`<h2>${translate('Proxies')}</h2>
-${table(
-  view,
-  [
+  return table(view, { title: 'Proxies', rows: proxies, empty: 'No proxies.' }, [
     { title: 'Address', of: ({ address }) => address },
     { title: 'State', of: proxy => stateCell(proxy, translate) },
-    { title: 'Response time, ms', of: ({ answerMs }) => number(answerMs), isNumber: true }
-  ],
-  proxies,
-  'No proxies.'
-)}`
+    numberColumn('Response time, ms', ({ answerMs }) => answerMs)
+  ])
 }
 
 /** Links to the broker, with its version and uptime. */

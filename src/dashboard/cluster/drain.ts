@@ -6,7 +6,15 @@ import { reasonOf } from '../../platform/index.ts'
 import type { GroupState } from '../../protocol/index.ts'
 import type { Html, View } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
-import { type Column, number, table, UNKNOWN, withCommands, wrapping } from '../views/html.ts'
+import {
+  type Column,
+  number,
+  numberColumn,
+  table,
+  UNKNOWN,
+  withCommands,
+  wrapping
+} from '../views/html.ts'
 
 /** Number of items on the page. The API has all that the broker lists. */
 const ITEMS_SHOWN = 10
@@ -76,7 +84,7 @@ export function drainSection(broker: string, drain: Drain, view: View): Html {
   const columns: Column<PendingItem>[] = [
     { title: 'Kind', of: ({ kind }) => kind },
     { title: 'Item', of: ({ subject }) => wrapping(subject) || UNKNOWN },
-    { title: 'Left', of: ({ count }) => number(count), isNumber: true },
+    numberColumn('Left', ({ count }) => count),
     {
       title: 'State',
       of: ({ action }) =>
@@ -89,6 +97,6 @@ export function drainSection(broker: string, drain: Drain, view: View): Html {
   return html`<p class="notice held"><strong>${withCommands(translate(STEPS[state], broker))}</strong> ${translate('{0} moved, {1} left.', number(moved), number(left))}
 ${state === 'drained' ? '' : html`<br>${withCommands(translate('The drain advances only while mqadmin drainBrokerGroup -b {0} runs. That command also counts static topics and the state of gateways.', broker))}`}</p>
 ${problems.map(problem => html`<p class="bad">${problem}</p>`)}
-${pending.length === 0 ? '' : table(view, columns, shown, 'Nothing matches.')}
+${pending.length === 0 ? '' : table(view, { rows: shown, empty: 'Nothing matches.' }, columns)}
 ${total > shown.length ? html`<p>${translate('and {0} more', total - shown.length)}</p>` : ''}`
 }

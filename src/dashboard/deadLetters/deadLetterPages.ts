@@ -4,7 +4,7 @@ import { messageColumns, moreFilters, olderLink } from '../messages/messageTable
 import { type Download, type Html, PAGINATION_FIELDS, page, type View } from '../page.ts'
 import {
   actionLink,
-  number,
+  numberColumn,
   pager,
   reasonCell,
   search,
@@ -36,19 +36,14 @@ export const DEAD_LETTER_PAGES = [
     show: (part, view) => ({
       title: view.translate('Dead letters'),
       body: html`${search(view, 'Search by name')}
-${table(
-  view,
-  [
-    {
-      title: 'Group',
-      of: ({ group }) => html`<a href="${pathOf(view, group)}">${group}</a>`
-    },
-    { title: 'Dead letters', of: ({ letters }) => number(letters), isNumber: true },
-    { title: 'Unresolved', of: ({ waiting }) => number(waiting), isNumber: true }
-  ],
-  part.rows,
-  'No dead letters.'
-)}${pager(view, part)}`
+${table(view, { rows: part.rows, empty: 'No dead letters.' }, [
+  {
+    title: 'Group',
+    of: ({ group }) => html`<a href="${pathOf(view, group)}">${group}</a>`
+  },
+  numberColumn('Dead letters', ({ letters }) => letters),
+  numberColumn('Unresolved', ({ waiting }) => waiting)
+])}${pager(view, part)}`
     })
   }),
   page({
@@ -105,35 +100,30 @@ ${moreFilters(view)}
 <form method="post" action="${to('/actions/resendDeadLetters')}">
 <input type="hidden" name="group" value="${group}"><input type="hidden" name="selected" value="true">
 ${selected.map(name => html`<input type="hidden" name="${name}" value="${query.of(name)}">`)}
-${table(
-  view,
-  [
-    {
-      title: 'Select',
-      of: ({ id }) => html`<input type="checkbox" name="ids" value="${id}" aria-label="${id}">`
-    },
-    ...messageColumns(view).filter(({ title }) => title === 'Message'),
-    { title: 'Stored', of: ({ storeMs }) => twoLines(storeMs) },
-    { title: 'Keys', of: ({ key }) => wrapping(key) },
-    {
-      title: 'Topic',
-      of: ({ topic, tag }) =>
-        html`${wrapping(topic)}${tag === '' ? '' : html`<small class="long">${translate('Tag')}: ${tag}</small>`}`
-    },
-    { title: 'Reason', of: ({ reason }) => reasonCell(reason) },
-    {
-      title: 'State',
-      of: ({ resentMs, isDiscarded }) =>
-        resentMs === 0
-          ? isDiscarded
-            ? translate('Discarded')
-            : ''
-          : html`<span class="good">${translate('Resent')}</span><small>${twoLines(resentMs)}</small>`
-    }
-  ],
-  rows,
-  'No dead letters.'
-)}
+${table(view, { rows, empty: 'No dead letters.' }, [
+  {
+    title: 'Select',
+    of: ({ id }) => html`<input type="checkbox" name="ids" value="${id}" aria-label="${id}">`
+  },
+  ...messageColumns(view).filter(({ title }) => title === 'Message'),
+  { title: 'Stored', of: ({ storeMs }) => twoLines(storeMs) },
+  { title: 'Keys', of: ({ key }) => wrapping(key) },
+  {
+    title: 'Topic',
+    of: ({ topic, tag }) =>
+      html`${wrapping(topic)}${tag === '' ? '' : html`<small class="long">${translate('Tag')}: ${tag}</small>`}`
+  },
+  { title: 'Reason', of: ({ reason }) => reasonCell(reason) },
+  {
+    title: 'State',
+    of: ({ resentMs, isDiscarded }) =>
+      resentMs === 0
+        ? isDiscarded
+          ? translate('Discarded')
+          : ''
+        : html`<span class="good">${translate('Resent')}</span><small>${twoLines(resentMs)}</small>`
+  }
+])}
 ${
   rows.length === 0
     ? ''

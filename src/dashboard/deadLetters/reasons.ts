@@ -6,7 +6,7 @@ import { DEAD_LETTER_REASON, dlqTopic } from '../../protocol/index.ts'
 import { queuesOf, reasonPattern } from '../messages/search.ts'
 import type { Html, View } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
-import { number, reasonCell, table } from '../views/html.ts'
+import { numberColumn, reasonCell, table } from '../views/html.ts'
 
 /** Limits of one count: dead letters, and ms. */
 const READ_MAX = 5_000
@@ -70,19 +70,14 @@ export function reasonTable(
   const { translate, to } = view
   const pathOf = (reason: string): string =>
     to(`/dead-letters/${encodeURIComponent(group)}`, { reason })
-  return html`${table(
-    view,
-    [
-      {
-        title: 'Reason',
-        of: ({ pattern, example }) =>
-          html`<a href="${pathOf(pattern)}">${example === '' ? translate('Unknown') : reasonCell(example)}</a>`
-      },
-      { title: 'Unresolved', of: ({ count }) => number(count), isNumber: true }
-    ],
-    rows,
-    'No dead letters.'
-  )}
+  return html`${table(view, { rows, empty: 'No dead letters.' }, [
+    {
+      title: 'Reason',
+      of: ({ pattern, example }) =>
+        html`<a href="${pathOf(pattern)}">${example === '' ? translate('Unknown') : reasonCell(example)}</a>`
+    },
+    numberColumn('Unresolved', ({ count }) => count)
+  ])}
 ${others > 0 ? html`<small>${translate('{0} more have other reasons.', others)}</small>` : ''}
 ${isComplete ? '' : html`<small>${translate('There may be more: not all could be counted.')}</small>`}`
 }

@@ -12,6 +12,7 @@ import {
   messagePath,
   noWrap,
   number,
+  numberColumn,
   pager,
   reasonCell,
   table,
@@ -60,23 +61,17 @@ export const GROUP_PAGES = [
         sort: 'name',
         of: ({ name, pause }) => html`${groupLink(view, name)}${pauseMark(pause, view)}`
       },
-      {
-        title: 'Members',
-        sort: 'members',
-        of: ({ members, mode }) => (members === 0 && mode === 'pop' ? UNKNOWN : number(members)),
-        isNumber: true
-      },
-      { title: 'Lag', sort: 'lag', of: row => withPopped(lagText(row), row, view), isNumber: true },
-      { title: 'Age of oldest', sort: 'ageMs', of: row => ageText(row, view), isNumber: true },
-      {
-        title: 'Caught up in',
-        sort: 'caughtUpInMs',
-        of: row => outlookText(row, view),
-        isNumber: true
-      },
-      { title: 'Waiting retries', sort: 'retries', of: retriesText, isNumber: true },
-      { title: 'Dead letters', sort: 'dead', of: row => deadText(row, view), isNumber: true },
-      { title: 'Out/s', sort: 'getTps', of: ({ getTps }) => number(getTps), isNumber: true },
+      numberColumn(
+        'Members',
+        ({ members, mode }) => (members === 0 && mode === 'pop' ? UNKNOWN : number(members)),
+        'members'
+      ),
+      numberColumn('Lag', row => withPopped(lagText(row), row, view), 'lag'),
+      numberColumn('Age of oldest', row => ageText(row, view), 'ageMs'),
+      numberColumn('Caught up in', row => outlookText(row, view), 'caughtUpInMs'),
+      numberColumn('Waiting retries', retriesText, 'retries'),
+      numberColumn('Dead letters', row => deadText(row, view), 'dead'),
+      numberColumn('Out/s', ({ getTps }) => getTps, 'getTps'),
       {
         title: 'Consumption',
         of: row => html`${consumption(row, view)}<small>${row.version}</small>`
@@ -150,19 +145,13 @@ function retryLimit({ retryLimits, places }: Group, { translate }: View): string
 
 function nextRetries({ nextRetries: rows }: Group, view: View): Html | string {
   if (rows.length === 0) return ''
-  return html`<h2>${view.translate('Next retries')}</h2>
-${table(
-  view,
-  [
+  return table(view, { title: 'Next retries', rows, empty: 'No messages found.' }, [
     {
       title: 'Message',
       of: ({ id, name }) => html`<a href="${view.to(messagePath(id))}">${name}</a>`
     },
     { title: 'Reason', of: ({ reason }) => reasonCell(reason) }
-  ],
-  rows,
-  'No messages found.'
-)}`
+  ])
 }
 
 function consumption({ mode, model }: Group | GroupRow, { translate }: View): string {
@@ -201,89 +190,81 @@ ${jobCountTable(group.name, group.jobs, view)}
 ${chart(view, 'Lag, messages', [[group.name, seriesOf.groupLag(group.name)]])}
 ${nextRetries(group, view)}
 ${group.keyed.map(keys => stuckKeys(keys, view))}
-<h2>${translate('Topics')}</h2>
 ${table(
   view,
+  {
+    title: 'Topics',
+    rows: part.rows.filter(topic => lags.has(topic)),
+    empty: 'Nothing consumed yet.'
+  },
   [
     { title: 'Topic', of: topic => topicLink(view, topic) },
-    { title: 'Lag', of: topic => number(lags.get(topic)), isNumber: true },
+    numberColumn('Lag', topic => lags.get(topic)),
     {
       title: 'Actions',
       of: topic =>
         html`${isGroupTopic(topic) ? '' : html`<a class="button" href="${to(jobsPath(group.name, topic))}">${translate('Jobs')}</a> `}${offsetLinks(view, topic, group.name)}`
     }
-  ],
-  part.rows.filter(topic => lags.has(topic)),
-  'Nothing consumed yet.'
+  ]
 )}${part.pages > 1 ? pager(view, part) : ''}
-<h2>${translate('Connected members')}</h2>
 ${table(
   view,
+  {
+    title: 'Connected members',
+    rows: group.members,
+    empty:
+      group.mode === 'pop'
+        ? 'The group pops without registered members, as through the JMS or MQTT gateway.'
+        : 'No members connected.'
+  },
   [
     { title: 'Client', of: ({ clientId }) => client(clientId) },
-    {
-      title: 'Queues',
-      of: ({ queues }) => (queues === null ? unassigned : number(queues)),
-      isNumber: true
-    },
+    numberColumn('Queues', ({ queues }) => (queues === null ? unassigned : number(queues))),
     { title: 'Address', of: ({ address }) => address },
     { title: 'Language', of: ({ language }) => language },
     { title: 'Version', of: ({ version }) => version || UNKNOWN }
-  ],
-  group.members,
-  group.mode === 'pop'
-    ? 'The group pops without registered members, as through the JMS or MQTT gateway.'
-    : 'No members connected.'
+  ]
 )}
 <h2>${translate('Queues')}</h2>
 ${group.isLeased && group.popped > 0 ? html`<p>${translate('The offset of workers is their oldest unfinished job, so these figures include the finished jobs after it.')}</p>` : ''}
+${table(view, { rows: group.queues.filter(isShown), empty: 'Nothing consumed yet.' }, [
+  { title: 'Topic', of: ({ topic }) => topicLink(view, topic) },
+  { title: 'Queue', of: ({ broker, queueId }) => noWrap(`${broker} ${queueId}`) },
+  { title: 'Client', of: ({ client: id }) => (id === '' ? unassigned : client(id)) },
+  numberColumn('Max offset', ({ brokerOffset }) => brokerOffset),
+  numberColumn('Consumer offset', ({ consumerOffset }) => consumerOffset),
+  numberColumn('Lag', ({ lag }) => lag),
+  numberColumn('In flight', ({ inFlight }) => inFlight),
+  { title: 'Consumed up to', of: ({ lastMs }) => time(lastMs) }
+])}
 ${table(
   view,
-  [
-    { title: 'Topic', of: ({ topic }) => topicLink(view, topic) },
-    { title: 'Queue', of: ({ broker, queueId }) => noWrap(`${broker} ${queueId}`) },
-    { title: 'Client', of: ({ client: id }) => (id === '' ? unassigned : client(id)) },
-    { title: 'Max offset', of: ({ brokerOffset }) => number(brokerOffset), isNumber: true },
-    {
-      title: 'Consumer offset',
-      of: ({ consumerOffset }) => number(consumerOffset),
-      isNumber: true
-    },
-    { title: 'Lag', of: ({ lag }) => number(lag), isNumber: true },
-    { title: 'In flight', of: ({ inFlight }) => number(inFlight), isNumber: true },
-    { title: 'Consumed up to', of: ({ lastMs }) => time(lastMs) }
-  ],
-  group.queues.filter(isShown),
-  'Nothing consumed yet.'
-)}
-<h2>${translate('Subscriptions')}</h2>
-${table(
-  view,
+  {
+    title: 'Subscriptions',
+    rows: group.subscriptions.filter(isShown),
+    empty: 'Known only while a member is connected.'
+  },
   [
     { title: 'Topic', of: ({ topic }) => topicLink(view, topic) },
     { title: 'Expression', of: ({ expression }) => expression },
     { title: 'Type', of: ({ type }) => type }
-  ],
-  group.subscriptions.filter(isShown),
-  'Known only while a member is connected.'
+  ]
 )}
-<h2>${translate('Settings')}</h2>
 ${table(
   view,
+  { title: 'Settings', rows: group.places, empty: 'No settings: the group was never created.' },
   [
     { title: 'Broker', of: ({ cluster, broker }) => `${cluster} / ${broker}` },
     { title: 'May consume', of: ({ mayConsume }) => yesOrNo(mayConsume, view) },
     { title: 'May broadcast', of: ({ mayBroadcast }) => yesOrNo(mayBroadcast, view) },
     { title: 'In order', of: ({ isOrderly }) => yesOrNo(isOrderly, view) },
-    { title: 'Default retry limit', of: ({ retriesMax }) => number(retriesMax), isNumber: true },
-    { title: 'Retry queues', of: ({ retryQueues }) => number(retryQueues), isNumber: true },
+    numberColumn('Default retry limit', ({ retriesMax }) => retriesMax),
+    numberColumn('Retry queues', ({ retryQueues }) => retryQueues),
     {
       title: 'Protected',
       of: ({ isProtected }) => (isProtected === null ? '–' : yesOrNo(isProtected, view))
     }
-  ],
-  group.places,
-  'No settings: the group was never created.'
+  ]
 )}`
 }
 
@@ -305,35 +286,31 @@ function yesOrNo(flag: boolean, { translate }: View): string {
 function clientBody({ group, queues, rates, properties, threads }: Client, view: View): Html {
   const { translate } = view
   return html`<p>${translate('Group')}: ${groupLink(view, group)}</p>
-<h2>${translate('Queues')}</h2>
 ${table(
   view,
+  {
+    title: 'Queues',
+    rows: queues,
+    empty: 'The client owns no queue. Workers and POP consumers share all queues.'
+  },
   [
     { title: 'Topic', of: ({ topic }) => topicLink(view, topic) },
     { title: 'Queue', of: ({ broker, queueId }) => noWrap(`${broker} ${queueId}`) },
-    { title: 'Consumer offset', of: ({ offset }) => number(offset), isNumber: true },
-    { title: 'Waiting', of: ({ waiting }) => number(waiting), isNumber: true },
+    numberColumn('Consumer offset', ({ offset }) => offset),
+    numberColumn('Waiting', ({ waiting }) => waiting),
     { title: 'Locked', of: ({ isLocked }) => yesOrNo(isLocked, view) },
     { title: 'Last pull', of: ({ pulledMs }) => time(pulledMs) },
     { title: 'Last consumed', of: ({ consumedMs }) => time(consumedMs) }
-  ],
-  queues,
-  'The client owns no queue. Workers and POP consumers share all queues.'
+  ]
 )}
-<h2>${translate('Rates')}</h2>
-${table(
-  view,
-  [
-    { title: 'Topic', of: ({ topic }) => topicLink(view, topic) },
-    { title: 'Consumed/s', of: ({ consumedTps }) => number(consumedTps), isNumber: true },
-    { title: 'Failed/s', of: ({ failedTps }) => number(failedTps), isNumber: true },
-    { title: 'Failed in the last hour', of: row => number(row.failedInHour), isNumber: true },
-    { title: 'ms per message', of: ({ consumeMs }) => number(consumeMs), isNumber: true },
-    { title: 'ms per pull', of: ({ pullMs }) => number(pullMs), isNumber: true }
-  ],
-  rates,
-  'Nothing consumed yet.'
-)}
+${table(view, { title: 'Rates', rows: rates, empty: 'Nothing consumed yet.' }, [
+  { title: 'Topic', of: ({ topic }) => topicLink(view, topic) },
+  numberColumn('Consumed/s', ({ consumedTps }) => consumedTps),
+  numberColumn('Failed/s', ({ failedTps }) => failedTps),
+  numberColumn('Failed in the last hour', row => row.failedInHour),
+  numberColumn('ms per message', ({ consumeMs }) => consumeMs),
+  numberColumn('ms per pull', ({ pullMs }) => pullMs)
+])}
 <h2>${translate('Threads')}</h2>
 ${threads === '' ? html`<p><a href="?threads=1">${translate('Show the threads')}</a></p>` : html`<pre>${threads}</pre>`}
 <h2>${translate('Settings')}</h2>

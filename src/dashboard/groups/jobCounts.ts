@@ -5,7 +5,15 @@ import { ClientError } from '../../client/index.ts'
 import { JOB_STATES, type JobState, STATE_NAMES } from '../messages/jobLists.ts'
 import type { Html, View } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
-import { atLeast, type Column, number, table, topicLink, UNKNOWN } from '../views/html.ts'
+import {
+  atLeast,
+  type Column,
+  number,
+  numberColumn,
+  table,
+  topicLink,
+  UNKNOWN
+} from '../views/html.ts'
 import { limitOf, limitRow, limitText, type Workers } from './limits.ts'
 
 /** Topics whose jobs the group's page counts. Each takes a search at the brokers. */
@@ -59,14 +67,14 @@ export function jobCountTable(
   const { translate } = view
   const columns: Column<JobsOfTopic>[] = [
     { title: 'Topic', of: ({ topic }) => topicLink(view, topic) },
-    ...JOB_STATES.map(state => ({
-      title: STATE_NAMES[state],
-      of: (row: JobsOfTopic) => countLink({ ...row, group }, state, view),
-      isNumber: true
-    })),
+    ...JOB_STATES.map(state =>
+      numberColumn(STATE_NAMES[state], (row: JobsOfTopic) =>
+        countLink({ ...row, group }, state, view)
+      )
+    ),
     { title: 'Why jobs wait', of: ({ limit }) => (limit ? limitText(limit, translate) : UNKNOWN) }
   ]
-  return html`<h2>${translate('Jobs')}</h2>${table(view, columns, rows, 'No messages found.')}`
+  return html`<h2>${translate('Jobs')}</h2>${table(view, { rows, empty: 'No messages found.' }, columns)}`
 }
 
 /** Links the number of jobs in a state to their list. */

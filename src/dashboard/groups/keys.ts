@@ -13,6 +13,7 @@ import {
   groupLink,
   noWrap,
   number,
+  numberColumn,
   reasonCell,
   search,
   table,
@@ -108,29 +109,24 @@ export function keyTable(
     const link = (name: string, text: Text) => actionLink(view, name, text, { group, topic, key })
     return html`${isStuck ? link('retryKey', 'Retry now') : ''}${link('skipKey', 'Skip message')}${link('rewindKey', 'Rewind')}`
   }
-  return table(
-    view,
-    [
-      {
-        title: 'Key',
-        of: ({ key, queueId }) =>
-          queueId < 0
-            ? noWrap(key)
-            : html`<a href="${view.to('/find', { q: key })}">${noWrap(key)}</a>`
-      },
-      {
-        title: 'State',
-        of: row =>
-          html`${stateText(row, view)}${row.reason === '' ? '' : html`: ${reasonCell(row.reason)}`}<small class="long">${row.clientId}</small>`
-      },
-      { title: 'Messages', of: ({ messages }) => number(messages), isNumber: true },
-      { title: 'Oldest message', of: ({ oldestTimestamp }) => time(oldestTimestamp) },
-      { title: 'Next delivery', of: row => time(row.nextDeliveryTimestamp) },
-      { title: 'Actions', of: actions }
-    ],
-    rows,
-    'No pending messages.'
-  )
+  return table(view, { rows, empty: 'No pending messages.' }, [
+    {
+      title: 'Key',
+      of: ({ key, queueId }) =>
+        queueId < 0
+          ? noWrap(key)
+          : html`<a href="${view.to('/find', { q: key })}">${noWrap(key)}</a>`
+    },
+    {
+      title: 'State',
+      of: row =>
+        html`${stateText(row, view)}${row.reason === '' ? '' : html`: ${reasonCell(row.reason)}`}<small class="long">${row.clientId}</small>`
+    },
+    numberColumn('Messages', ({ messages }) => messages),
+    { title: 'Oldest message', of: ({ oldestTimestamp }) => time(oldestTimestamp) },
+    { title: 'Next delivery', of: row => time(row.nextDeliveryTimestamp) },
+    { title: 'Actions', of: actions }
+  ])
 }
 
 function stateText({ state, deliveries }: KeyRow, { translate }: View): string {

@@ -1,7 +1,7 @@
 import { html } from 'hono/html'
 import { type Html, page, type View } from '../page.ts'
 import { chart } from '../views/chart.ts'
-import { groupLink, number, table, topicLink } from '../views/html.ts'
+import { groupLink, numberColumn, table, topicLink } from '../views/html.ts'
 import {
   type Charts,
   chartsResponse,
@@ -59,25 +59,21 @@ ${chart(
 )}
 ${chart(view, 'Largest lags, messages', titled([...new Set(behind)].slice(0, TOP), seriesOf.groupLag))}
 </div>
-<div class="charts"><div><h2>${translate('Largest topics')}</h2>
-${table(
-  view,
-  [
-    { title: 'Topic', of: ({ name }) => topicLink(view, name) },
-    { title: 'In/s, mean of 24 hours', of: ({ mean }) => number(mean), isNumber: true }
-  ],
-  topics,
-  'Nothing was measured yet.'
-)}</div><div><h2>${translate('Largest lags now')}</h2>
-${table(
-  view,
-  [
-    { title: 'Group', of: ({ name }) => groupLink(view, name) },
-    { title: 'Lag', of: ({ lag }) => number(lag), isNumber: true }
-  ],
-  lags,
-  'No group has a lag.'
-)}</div></div>`
+<div class="charts"><div>${table(
+    view,
+    { title: 'Largest topics', rows: topics, empty: 'Nothing was measured yet.' },
+    [
+      { title: 'Topic', of: ({ name }) => topicLink(view, name) },
+      numberColumn('In/s, mean of 24 hours', ({ mean }) => mean)
+    ]
+  )}</div><div>${table(
+    view,
+    { title: 'Largest lags now', rows: lags, empty: 'No group has a lag.' },
+    [
+      { title: 'Group', of: ({ name }) => groupLink(view, name) },
+      numberColumn('Lag', ({ lag }) => lag)
+    ]
+  )}</div></div>`
 }
 
 function isChosen(span: SpanName, { query }: View): boolean {

@@ -26,7 +26,7 @@ import type { ClusterSource } from '../source.ts'
 import {
   type Column,
   groupLink,
-  number,
+  numberColumn,
   pager,
   search,
   table,
@@ -73,7 +73,7 @@ export const JOB_QUEUE_PAGES = [
       links: html`<a class="button" href="${view.to('/jobs')}">${view.translate('Recurring jobs')}</a>`,
       body: html`${search(view, 'Search by name')}
 ${part.rows.some(row => row.isPartial) ? html`<p class="warn">${view.translate('There may be more: not all could be counted.')}</p>` : ''}
-${table(view, columnsOf(view), part.rows, view.query.of('q') === '' ? 'Nothing consumed yet.' : 'Nothing matches.', orderOf(SORTING, view.query))}${pager(view, part, 'sort')}`
+${table(view, { rows: part.rows, empty: view.query.of('q') === '' ? 'Nothing consumed yet.' : 'Nothing matches.', order: orderOf(SORTING, view.query) }, columnsOf(view))}${pager(view, part, 'sort')}`
     })
   })
 ]
@@ -140,13 +140,12 @@ function columnsOf(view: View): Column<JobQueue>[] {
       sort: 'group',
       of: row => html`${groupLink(view, row.group)}${pauseMark(row.pause, view)}`
     },
-    { title: 'Members', sort: 'members', of: ({ members }) => number(members), isNumber: true },
-    ...JOB_STATES.map(state => ({
-      title: STATE_NAMES[state],
-      of: ({ counts, ...row }: JobQueue) =>
-        counts === null ? UNKNOWN : countLink({ ...row, counts }, state, view),
-      isNumber: true
-    }))
+    numberColumn('Members', ({ members }) => members, 'members'),
+    ...JOB_STATES.map(state =>
+      numberColumn(STATE_NAMES[state], ({ counts, ...row }: JobQueue) =>
+        counts === null ? UNKNOWN : countLink({ ...row, counts }, state, view)
+      )
+    )
   ]
   if (view.mayChange)
     columns.push({ title: 'Actions', of: ({ group, pause }) => pauseLinks(group, pause, view) })

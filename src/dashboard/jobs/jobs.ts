@@ -51,35 +51,29 @@ export const JOB_PAGES = [
     show: (part, view) => ({
       title: view.translate('Recurring jobs'),
       body: html`${search(view, 'Search by name')}
-${table(
-  view,
-  [
-    {
-      title: 'Job name',
-      of: ({ topic, name }) =>
-        html`<a href="${view.to('/messages', { topic, property: `${REPEATING_JOB}=${name}` })}">${noWrap(name)}</a>`
-    },
-    { title: 'Topic', of: ({ topic }) => topicLink(view, topic) },
-    {
-      title: 'Schedule',
-      of: ({ cron, timeZone, endAtMs }) =>
-        html`<code>${noWrap(cron)}</code><small>${cron.startsWith('@every') ? '' : timeZone}</small>${endAtMs === null ? '' : html`<small>${view.translate('Until')} ${time(endAtMs)}</small>`}`
-    },
-    { title: 'Account', of: ({ account }) => account },
-    {
-      title: 'Next delivery',
-      of: ({ nextAtMs, isSuspended }) =>
-        isSuspended ? view.translate('Suspended') : time(nextAtMs)
-    },
-    { title: 'Body', of: ({ text }) => html`<span class="preview">${text}</span>` },
-    {
-      title: 'Actions',
-      of: ({ topic, name }) => actionLink(view, 'removeRepeatingJob', 'Delete', { topic, name })
-    }
-  ],
-  part.rows,
-  'No recurring jobs.'
-)}${pager(view, part)}`
+${table(view, { rows: part.rows, empty: 'No recurring jobs.' }, [
+  {
+    title: 'Job name',
+    of: ({ topic, name }) =>
+      html`<a href="${view.to('/messages', { topic, property: `${REPEATING_JOB}=${name}` })}">${noWrap(name)}</a>`
+  },
+  { title: 'Topic', of: ({ topic }) => topicLink(view, topic) },
+  {
+    title: 'Schedule',
+    of: ({ cron, timeZone, endAtMs }) =>
+      html`<code>${noWrap(cron)}</code><small>${cron.startsWith('@every') ? '' : timeZone}</small>${endAtMs === null ? '' : html`<small>${view.translate('Until')} ${time(endAtMs)}</small>`}`
+  },
+  { title: 'Account', of: ({ account }) => account },
+  {
+    title: 'Next delivery',
+    of: ({ nextAtMs, isSuspended }) => (isSuspended ? view.translate('Suspended') : time(nextAtMs))
+  },
+  { title: 'Body', of: ({ text }) => html`<span class="preview">${text}</span>` },
+  {
+    title: 'Actions',
+    of: ({ topic, name }) => actionLink(view, 'removeRepeatingJob', 'Delete', { topic, name })
+  }
+])}${pager(view, part)}`
     })
   })
 ]

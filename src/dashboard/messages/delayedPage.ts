@@ -5,7 +5,7 @@ import { compareText } from '../../client/index.ts'
 import { type Html, type PageQuery, page, type View } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 import { routeOf } from '../topics/topics.ts'
-import { noWrap, number, table } from '../views/html.ts'
+import { noWrap, numberColumn, table } from '../views/html.ts'
 import { jobListFields, jobTable, loadJobList } from './jobLists.ts'
 
 /** Topics with the most delayed messages that the page lists. */
@@ -85,16 +85,11 @@ function topicTable({ topics, isComplete }: Delayed, view: View): Html {
   const { translate, to } = view
   return html`<form class="search" role="search"><input name="topic" placeholder="${translate('Topic')}" aria-label="${translate('Topic')}" required> <button>${translate('Search')}</button></form>
 ${isComplete ? '' : html`<p class="warn">${translate('There may be more: not all could be counted.')}</p>`}
-${table(
-  view,
-  [
-    {
-      title: 'Topic',
-      of: ({ topic }) => html`<a href="${to('/delayed', { topic })}">${noWrap(topic)}</a>`
-    },
-    { title: 'Delayed messages', of: ({ count }) => number(count), isNumber: true }
-  ],
-  topics,
-  'No messages found.'
-)}`
+${table(view, { rows: topics, empty: 'No messages found.' }, [
+  {
+    title: 'Topic',
+    of: ({ topic }) => html`<a href="${to('/delayed', { topic })}">${noWrap(topic)}</a>`
+  },
+  numberColumn('Delayed messages', ({ count }) => count)
+])}`
 }

@@ -10,7 +10,7 @@ import {
   actionLink,
   type Column,
   messagePath,
-  number,
+  numberColumn,
   reasonCell,
   table,
   time,
@@ -117,7 +117,7 @@ export function jobTable(
     { title: 'Progress', of: ({ progress }) => progressValue(progress, translate) || UNKNOWN }
   ]
   const ofFailures: Column<JobRow>[] = [
-    { title: 'Failures', of: ({ failures }) => number(failures), isNumber: true },
+    numberColumn('Failures', ({ failures }) => failures),
     { title: 'Reason', of: ({ reason }) => reasonCell(reason) }
   ]
   const columns: Column<JobRow>[] = [
@@ -132,6 +132,6 @@ export function jobTable(
     ...(state === 'retrying' || rows.some(({ failures }) => failures > 0) ? ofFailures : []),
     ...(view.mayChange && state !== 'waiting' ? [{ title: 'Actions' as const, of: actions }] : [])
   ]
-  return html`${table(view, columns, rows, 'No messages found.')}
+  return html`${table(view, { rows, empty: 'No messages found.' }, columns)}
 ${next === '' ? '' : html`<p class="pager"><a href="${nextPath}">${translate('Next')}</a></p>`}`
 }

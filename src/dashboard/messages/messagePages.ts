@@ -53,6 +53,6 @@ function messagesBody({ isTopicKnown, rows, olderMs, topics }: Messages, view: V
 <button>${translate('Search')}</button>
 ${moreFilters(view)}
 </form>
-${!hasQuery ? '' : isTopicKnown ? table(view, messageColumns(view), rows, 'No messages found.') : html`<p class="empty">${translate('No topic {0}', topic)}</p>`}
+${!hasQuery ? '' : isTopicKnown ? table(view, { rows, empty: 'No messages found.' }, messageColumns(view)) : html`<p class="empty">${translate('No topic {0}', topic)}</p>`}
 ${olderLink(view, olderMs, Object.keys(MESSAGES_FIELDS))}`
 }

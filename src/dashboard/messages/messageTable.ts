@@ -1,6 +1,6 @@
 import { html } from 'hono/html'
 import type { Html, View } from '../page.ts'
-import { type Column, noWrap, number, time, zoneText } from '../views/html.ts'
+import { type Column, noWrap, numberColumn, time, zoneText } from '../views/html.ts'
 import { FILTER_FIELDS, type MessageRow } from './search.ts'
 
 /** Columns of lists of messages. The text is a link to the message. */
@@ -13,10 +13,10 @@ export function messageColumns({ to, translate }: View): Column<MessageRow>[] {
     },
     { title: 'Stored', of: ({ storeMs }) => time(storeMs) },
     { title: 'Queue', of: ({ broker, queueId }) => noWrap(`${broker} ${queueId}`) },
-    { title: 'Offset', of: ({ offset }) => number(offset), isNumber: true },
+    numberColumn('Offset', ({ offset }) => offset),
     { title: 'Tag', of: ({ tag }) => noWrap(tag) },
     { title: 'Keys', of: ({ key }) => noWrap(key) },
-    { title: 'Bytes', of: ({ bytes }) => number(bytes), isNumber: true }
+    numberColumn('Bytes', ({ bytes }) => bytes)
   ]
 }
 

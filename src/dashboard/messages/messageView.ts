@@ -86,20 +86,18 @@ ${notes.map(note => (note === false ? '' : html`<small>${note}</small>`))}`
 function steps({ sent, moreSent }: Message, view: View): Html | string {
   if (sent.length + moreSent === 0) return ''
   const { translate, to } = view
-  return html`<h2>${translate('Sent by its step')}</h2>
-${table(
-  view,
-  [
-    {
-      title: 'Message',
-      of: ({ id, name }) => html`<a href="${to(messagePath(id))}">${noWrap(name)}</a>`
-    },
-    { title: 'Topic', of: ({ topic }) => topicLink(view, topic) },
-    { title: 'Group', of: ({ group }) => groupLink(view, group) }
-  ],
-  sent,
-  'No messages found.'
-)}${moreSent > 0 ? html`<small>${translate('and {0} more', moreSent)}</small>` : ''}`
+  return html`${table(
+    view,
+    { title: 'Sent by its step', rows: sent, empty: 'No messages found.' },
+    [
+      {
+        title: 'Message',
+        of: ({ id, name }) => html`<a href="${to(messagePath(id))}">${noWrap(name)}</a>`
+      },
+      { title: 'Topic', of: ({ topic }) => topicLink(view, topic) },
+      { title: 'Group', of: ({ group }) => groupLink(view, group) }
+    ]
+  )}${moreSent > 0 ? html`<small>${translate('and {0} more', moreSent)}</small>` : ''}`
 }
 
 function body(

@@ -33,17 +33,12 @@ export const NAME_SERVER_PAGES = [
     show: ({ rows, usesTls }, view) => ({
       title: view.translate('Name servers'),
       links: html`${actionLink(view, 'addNameServers', 'Add name servers')}`,
-      body: html`${table(
-        view,
-        [
-          { title: 'Name servers', of: ({ nameServers }) => nameServers.replaceAll(';', ', ') },
-          { title: 'Clusters', of: ({ clusters }) => clusters.join(', ') },
-          { title: 'State', of: row => state(row, view) },
-          { title: 'Actions', of: row => links(row, view) }
-        ],
-        rows,
-        'Nothing matches.'
-      )}${connections(usesTls, view)}`
+      body: html`${table(view, { rows, empty: 'Nothing matches.' }, [
+        { title: 'Name servers', of: ({ nameServers }) => nameServers.replaceAll(';', ', ') },
+        { title: 'Clusters', of: ({ clusters }) => clusters.join(', ') },
+        { title: 'State', of: row => state(row, view) },
+        { title: 'Actions', of: row => links(row, view) }
+      ])}${connections(usesTls, view)}`
     })
   })
 ]

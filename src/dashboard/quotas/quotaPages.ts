@@ -1,7 +1,7 @@
 import { html } from 'hono/html'
 import type { QuotaKind } from '../../client/index.ts'
 import { type Html, page, type View } from '../page.ts'
-import { actionLink, number, search, table, UNKNOWN } from '../views/html.ts'
+import { actionLink, number, numberColumn, search, table, UNKNOWN } from '../views/html.ts'
 import { sizeText } from './quotaActions.ts'
 import {
   KINDS,
@@ -32,33 +32,20 @@ function quotasBody({ isEnforced, rows }: Quotas, view: View): Html {
   return html`${isEnforced ? '' : html`<p class="notice">${translate('Quotas have no effect on brokers without access control.')}</p>`}
 <p>${translate('Usage / quota. Each broker group counts for itself.')}</p>
 ${search(view, 'Search by name')}
-${table<QuotaRow>(
-  view,
-  [
-    {
-      title: 'User',
-      of: ({ account }) => html`<span class="whole">${account || translate('(default)')}</span>`
-    },
-    { title: 'Broker', of: ({ cluster, broker }) => `${cluster} / ${broker}` },
-    ...KINDS.map(kind => ({
-      title: QUOTA_TITLES[kind],
-      isNumber: true,
-      of: (row: QuotaRow) => cellOf(row, kind)
-    })),
-    {
-      title: 'Rejected requests',
-      isNumber: true,
-      of: row => (row.account === '' ? UNKNOWN : number(row.rejections))
-    },
-    {
-      title: 'Actions',
-      of: ({ account, cluster, broker }) =>
-        actionLink(view, 'changeQuotas', 'Change', { user: account, place: `${cluster}/${broker}` })
-    }
-  ],
-  rows,
-  'No users.'
-)}`
+${table(view, { rows, empty: 'No users.' }, [
+  {
+    title: 'User',
+    of: ({ account }) => html`<span class="whole">${account || translate('(default)')}</span>`
+  },
+  { title: 'Broker', of: ({ cluster, broker }) => `${cluster} / ${broker}` },
+  ...KINDS.map(kind => numberColumn(QUOTA_TITLES[kind], (row: QuotaRow) => cellOf(row, kind))),
+  numberColumn('Rejected requests', row => (row.account === '' ? UNKNOWN : number(row.rejections))),
+  {
+    title: 'Actions',
+    of: ({ account, cluster, broker }) =>
+      actionLink(view, 'changeQuotas', 'Change', { user: account, place: `${cluster}/${broker}` })
+  }
+])}`
 }
 
 function cellOf({ account, limits, usage }: QuotaRow, kind: QuotaKind): string {

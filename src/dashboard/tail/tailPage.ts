@@ -37,7 +37,7 @@ ${
     ? ''
     : html`<div id="tail" role="log" data-next="${to('/messages/tail', fields)}">
 ${skipped === 0 ? '' : html`<p class="warn">${translate('{0} messages were skipped, because too many arrived.', skipped)}</p>`}
-${table(view, messageColumns(view), rows, 'No new messages yet.')}</div>
+${table(view, { rows, empty: 'No new messages yet.' }, messageColumns(view))}</div>
 <script type="module" src="${to('/tail.js')}"></script>`
 }`
 }

@@ -11,6 +11,7 @@ import {
   groupLink,
   noWrap,
   number,
+  numberColumn,
   size,
   table,
   time,
@@ -48,17 +49,12 @@ export const TOPIC_PAGES = [
     columns: view => [
       { title: 'Topic', sort: 'name', of: row => nameCell(row, view) },
       { title: 'Kind', sort: 'kind', of: ({ kind }) => view.translate(kind) },
-      { title: 'Size', sort: 'bytes', of: sizeCell, isNumber: true },
-      {
-        title: 'Messages',
-        sort: 'messages',
-        of: row => atLeast(number(row.messages), row.isPartial),
-        isNumber: true
-      },
-      { title: 'Largest lag', sort: 'lag', of: row => lagCell(row, view), isNumber: true },
-      { title: 'Retention', sort: 'retentionMs', of: row => retention(row, view), isNumber: true },
-      { title: 'In/s', sort: 'putTps', of: ({ putTps }) => number(putTps), isNumber: true },
-      { title: 'Queues', sort: 'queues', of: ({ queues }) => number(queues), isNumber: true },
+      numberColumn('Size', sizeCell, 'bytes'),
+      numberColumn('Messages', row => atLeast(number(row.messages), row.isPartial), 'messages'),
+      numberColumn('Largest lag', row => lagCell(row, view), 'lag'),
+      numberColumn('Retention', row => retention(row, view), 'retentionMs'),
+      numberColumn('In/s', ({ putTps }) => putTps, 'putTps'),
+      numberColumn('Queues', ({ queues }) => queues, 'queues'),
       { title: 'Access', sort: 'perm', of: ({ perm }) => permText(perm) }
     ]
   }),
@@ -132,43 +128,25 @@ ${chart(view, 'Messages per second', [
   [translate('In'), seriesOf.topicIn(name)],
   [translate('Out'), seriesOf.topicOut(name)]
 ])}
-<h2>${translate('Consumer groups')}</h2>
-${table(
-  view,
-  [
-    { title: 'Group', of: ({ name }) => groupLink(view, name) },
-    { title: 'Lag', of: ({ lag }) => number(lag), isNumber: true },
-    { title: 'Actions', of: group => offsetLinks(view, name, group.name) }
-  ],
-  groups,
-  'No consumer groups.'
-)}
-<h2>${translate('Queues')}</h2>
-${table(
-  view,
-  [
-    { title: 'Broker', of: ({ broker }) => broker },
-    { title: 'Queue', of: ({ queueId }) => String(queueId), isNumber: true },
-    { title: 'Min offset', of: ({ minOffset }) => number(minOffset), isNumber: true },
-    { title: 'Max offset', of: ({ maxOffset }) => number(maxOffset), isNumber: true },
-    { title: 'Newest message', of: ({ lastMs }) => time(lastMs) }
-  ],
-  queues,
-  'No queues.'
-)}
-<h2>${translate('Route')}</h2>
-${table(
-  view,
-  [
-    { title: 'Broker', of: ({ cluster, broker }) => `${cluster} / ${broker}` },
-    { title: 'Addresses', of: ({ addresses }) => addresses.join(', ') },
-    { title: 'Read queues', of: ({ readQueues }) => number(readQueues), isNumber: true },
-    { title: 'Write queues', of: ({ writeQueues }) => number(writeQueues), isNumber: true },
-    { title: 'Access', of: ({ perm }) => permText(perm) }
-  ],
-  places,
-  'No queues.'
-)}
+${table(view, { title: 'Consumer groups', rows: groups, empty: 'No consumer groups.' }, [
+  { title: 'Group', of: ({ name }) => groupLink(view, name) },
+  numberColumn('Lag', ({ lag }) => lag),
+  { title: 'Actions', of: group => offsetLinks(view, name, group.name) }
+])}
+${table(view, { title: 'Queues', rows: queues, empty: 'No queues.' }, [
+  { title: 'Broker', of: ({ broker }) => broker },
+  numberColumn('Queue', ({ queueId }) => String(queueId)),
+  numberColumn('Min offset', ({ minOffset }) => minOffset),
+  numberColumn('Max offset', ({ maxOffset }) => maxOffset),
+  { title: 'Newest message', of: ({ lastMs }) => time(lastMs) }
+])}
+${table(view, { title: 'Route', rows: places, empty: 'No queues.' }, [
+  { title: 'Broker', of: ({ cluster, broker }) => `${cluster} / ${broker}` },
+  { title: 'Addresses', of: ({ addresses }) => addresses.join(', ') },
+  numberColumn('Read queues', ({ readQueues }) => readQueues),
+  numberColumn('Write queues', ({ writeQueues }) => writeQueues),
+  { title: 'Access', of: ({ perm }) => permText(perm) }
+])}
 ${schemaSection(name, schema, view)}`
 }
 

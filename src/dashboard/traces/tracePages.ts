@@ -1,7 +1,7 @@
 import { html } from 'hono/html'
 import { SystemTopic } from '../../protocol/index.ts'
 import { type Html, page, type View } from '../page.ts'
-import { number, table, time } from '../views/html.ts'
+import { numberColumn, table, time } from '../views/html.ts'
 import { loadTraces, type TraceRow, tracesResponse } from './traces.ts'
 
 /** Width of the time line, and of its shortest bar. */
@@ -44,26 +44,17 @@ export function timeLine(traces: readonly TraceRow[], view: View): Html {
     startMs > 0
       ? html`<svg class="line" width="${LINE_WIDTH}" height="12" aria-hidden="true"><rect class="${success ? '' : 'bad'}" x="${(startMs - firstMs) * scale}" width="${BAR_WIDTH_MIN + costMs * scale}" height="12" rx="1.5"/></svg>`
       : ''
-  return table(
-    view,
-    [
-      {
-        title: 'Event',
-        of: ({ kind, success }) =>
-          success ? translate(kind) : `${translate(kind)}, ${translate('failed')}`
-      },
-      { title: 'Group name', of: ({ group }) => group },
-      { title: 'Client', of: ({ clientAddress }) => clientAddress },
-      { title: 'Time', of: ({ startMs }) => time(startMs) },
-      {
-        title: 'After, ms',
-        of: ({ startMs }) => number(startMs > 0 ? startMs - firstMs : null),
-        isNumber: true
-      },
-      { title: 'Duration, ms', of: ({ costMs }) => number(costMs), isNumber: true },
-      { title: 'Time line', of: bar }
-    ],
-    traces,
-    'No trace found.'
-  )
+  return table(view, { rows: traces, empty: 'No trace found.' }, [
+    {
+      title: 'Event',
+      of: ({ kind, success }) =>
+        success ? translate(kind) : `${translate(kind)}, ${translate('failed')}`
+    },
+    { title: 'Group name', of: ({ group }) => group },
+    { title: 'Client', of: ({ clientAddress }) => clientAddress },
+    { title: 'Time', of: ({ startMs }) => time(startMs) },
+    numberColumn('After, ms', ({ startMs }) => (startMs > 0 ? startMs - firstMs : null)),
+    numberColumn('Duration, ms', ({ costMs }) => costMs),
+    { title: 'Time line', of: bar }
+  ])
 }

@@ -62,21 +62,36 @@ export interface Column<T> {
   readonly of: (row: T) => Html | string
   readonly isNumber?: boolean
   /** The key of the list's `Sorting` by which its title sorts. */
-  readonly sort?: string
+  readonly sort?: string | undefined
 }
 
-/** Creates a table. On a phone, each row becomes a card with the titles beside the values. */
+/** Creates a right-aligned column. Values that are not formatted yet are passed to `number`. */
+export function numberColumn<T>(
+  title: Text,
+  read: (row: T) => Html | string | number | null | undefined,
+  sort?: string
+): Column<T> {
+  const of = (row: T): Html | string => {
+    const value = read(row)
+    return value == null || typeof value === 'number' ? number(value) : value
+  }
+  return { title, of, isNumber: true, sort }
+}
+
+/**
+ * Creates a table, or the text `empty` if it has no rows, below the heading `title`. On a phone,
+ * each row becomes a card with the titles beside the values.
+ */
 export function table<T>(
   view: View,
-  columns: readonly Column<T>[],
-  rows: readonly T[],
-  empty: Text,
-  order?: Order
+  { title, rows, empty, order }: { title?: Text; rows: readonly T[]; empty: Text; order?: Order },
+  columns: readonly Column<NoInfer<T>>[]
 ): Html {
   const { translate } = view
-  if (rows.length === 0) return html`<p class="empty">${translate(empty)}</p>`
+  const head = title === undefined ? '' : html`<h2>${translate(title)}</h2>\n`
+  if (rows.length === 0) return html`${head}<p class="empty">${translate(empty)}</p>`
   const titles = columns.map(({ title }) => translate(title))
-  return html`<div class="scroll"><table>
+  return html`${head}<div class="scroll"><table>
 <thead><tr>${columns.map(column => heading(view, column, order))}</tr></thead>
 <tbody>${rows.map(row => html`<tr>${columns.map((column, i) => html`<td${kind(column.isNumber)} data-title="${titles[i]}"><div>${column.of(row)}</div></td>`)}</tr>`)}</tbody>
 </table></div>`

@@ -65,7 +65,7 @@ export function listPage<R, Totals = unknown>(list: List<R, Totals>): Page {
         title: view.translate(title),
         links: html`${actionLink(view, create.name, create.title)}`,
         body: html`${totals?.show(part, view)}${search(view, 'Search by name', kind)}
-${table(view, columns(view), part.rows, nothing, orderOf(sorting, view.query))}${pager(view, part, 'kind', 'sort', 'live')}
+${table(view, { rows: part.rows, empty: nothing, order: orderOf(sorting, view.query) }, columns(view))}${pager(view, part, 'kind', 'sort', 'live')}
 <small>${view.translate('≥: a part is missing. ≈: an estimate. –: unknown.')}</small>`
       }
     }
