@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import type { Command } from '../admin/index.ts'
 import { compareText } from '../protocol/index.ts'
-import type { PageQuery } from './page.ts'
+import { type PageQuery, timeOf } from './page.ts'
 import type { ClusterSource } from './source.ts'
 import type { Text, Translate } from './texts/texts.ts'
 
@@ -80,8 +80,6 @@ export interface Action<F extends z.ZodObject = z.ZodObject> {
   readonly isComplete?: boolean
   /** Whether the action destroys something permanently. */
   readonly isDangerous?: boolean
-  /** Returns values to choose from, by field. */
-  readonly choices?: (source: ClusterSource) => Promise<Readonly<Record<string, readonly string[]>>>
   /**
    * Returns the current settings that prefill the form, or nothing for a new object. If they change
    * before the viewer confirms, the action is rejected.
@@ -94,10 +92,13 @@ export interface Action<F extends z.ZodObject = z.ZodObject> {
    * Returns sentences that describe the effect: on which objects, and on how many messages, clients
    * or groups. Rejects, for example with NotFoundError, if the action does not apply.
    */
-  readonly effect: (input: z.output<F>, scope: Scope) => Promise<readonly string[]>
+  readonly effect: (
+    input: z.output<F>,
+    scope: Scope
+  ) => readonly string[] | Promise<readonly string[]>
   readonly commands?: (input: z.output<F>, source: ClusterSource) => Promise<readonly CommandLine[]>
   /** Changes the console's own state. */
-  readonly change?: (input: z.output<F>, source: ClusterSource) => Promise<void>
+  readonly change?: (input: z.output<F>, source: ClusterSource) => void | Promise<void>
   /** Returns a failure that the results report although the commands succeeded, or null. */
   readonly problem?: (resultOf: ResultOf) => Text | null
   /** Returns what the result page shows instead of the text of the results. */
@@ -128,9 +129,18 @@ export function countField(title: Text, min: number, max: number, hint?: Text): 
   return labelled(z.int().min(min).max(max), title, hint)
 }
 
-/** Field for a cluster, or for one of its broker groups as `cluster/broker`. */
-export const locationField = labelled(
-  z.string().trim().min(1).max(NAME_MAX),
+export function timeField(hint: Text): z.ZodString {
+  const text = z
+    .string()
+    .refine(text => timeOf(text) !== null, 'needs a time such as 2026-12-31T08:00')
+  return labelled(text, 'Time', hint).meta({ input: 'datetime-local' })
+}
+
+/**
+ * Field `place`, for a cluster, or for one of its broker groups as `cluster/broker`. A form offers
+ * the `locations`.
+ */
+export const locationField = nameField(
   'Cluster or broker',
   'A cluster applies to all of its brokers'
 )

@@ -1,8 +1,8 @@
 import type { Context } from 'hono'
 import { html } from 'hono/html'
 import { z } from 'zod'
-import type { Viewer } from './access/viewers.ts'
-import type { Action } from './action.ts'
+import type { Env, Viewer } from './access/viewers.ts'
+import { type Action, locations, type Scope } from './action.ts'
 import type { PageQuery, RenderedPage, View } from './page.ts'
 import { CommandFailedError, type Runner } from './runner.ts'
 import type { ClusterSource } from './source.ts'
@@ -10,6 +10,7 @@ import {
   actionForm,
   commandLines,
   confirmation,
+  type FormContent,
   type FormValues,
   labelOf,
   valuesOf
@@ -23,52 +24,47 @@ const BEFORE = 'before'
 /** The form, the confirmation and the result of one action, and its JSON endpoint. */
 export class ActionPages {
   readonly #action: Action
-  readonly #source: ClusterSource
   readonly #runner: Runner
+  readonly #view: View
+  readonly #scope: Scope
 
-  constructor(action: Action, source: ClusterSource, runner: Runner) {
+  constructor(action: Action, runner: Runner, source: ClusterSource, view: View) {
     this.#action = action
-    this.#source = source
     this.#runner = runner
+    this.#view = view
+    this.#scope = { source, translate: view.translate }
   }
 
   /** Handles an API request: runs the action, or describes its effect. */
-  async handleApi(
-    context: Context,
-    view: View,
-    viewer: Viewer
-  ): Promise<{ status: 200 | 400; body: object }> {
+  async handleApi(context: Context<Env>): Promise<Response> {
+    const [action, scope] = [this.#action, this.#scope]
     const input: unknown = await context.req.json().catch(() => null)
-    const parsed = this.#action.fields.strict().safeParse(input)
+    const parsed = action.fields.strict().safeParse(input)
     if (!parsed.success) {
       const error = parsed.error.issues.map(issue => `${issue.path.join('.')}: ${issue.message}`)
-      return { status: 400, body: { error: input === null ? 'Send JSON' : error.join('; ') } }
+      return context.json({ error: input === null ? 'Send JSON' : error.join('; ') }, 400)
     }
-    const scope = { source: this.#source, translate: view.translate }
-    if (view.query.of('preview') !== '')
-      return { status: 200, body: await this.#runner.preview(this.#action, parsed.data, scope) }
-    const { commands, output } = await this.#runner.run(
-      this.#action,
-      parsed.data,
-      scope,
-      viewer.name
-    )
-    return { status: 200, body: { commands, output } }
+    if (this.#view.query.of('preview') !== '')
+      return context.json(await this.#runner.preview(action, parsed.data, scope))
+    const { name } = context.get('viewer')
+    const { commands, output } = await this.#runner.run(action, parsed.data, scope, name)
+    return context.json({ commands, output })
   }
 
   /** Shows the form, or the confirmation if the link had all fields. */
-  async show(view: View): Promise<RenderedPage> {
+  async show(): Promise<RenderedPage> {
+    const { query } = this.#view
     const fields = Object.keys(this.#action.fields.shape)
-    const input = fields.map(name => [name, view.query.of(name)] as const)
+    const input = fields.map(name => [name, query.of(name)] as const)
     const sent = new Map(input.filter(([, value]) => value !== ''))
-    if (this.#action.isComplete) return this.submit(view, sent, null)
-    const present = await this.#action.present?.(this.#source, view.query)
-    return this.#form(view, { ...Object.fromEntries(sent), ...present }, [])
+    if (this.#action.isComplete) return this.submit(sent, null)
+    const present = await this.#action.present?.(this.#scope.source, query)
+    return this.#form({ ...Object.fromEntries(sent), ...present }, [])
   }
 
   /** Handles a submitted form: requests confirmation, or runs the action once it is confirmed. */
-  async submit(view: View, sent: FormValues, viewer: Viewer | null): Promise<RenderedPage> {
-    const action = this.#action
+  async submit(sent: FormValues, viewer: Viewer | null): Promise<RenderedPage> {
+    const [action, view] = [this.#action, this.#view]
     const { translate } = view
     const values = valuesOf(action, sent)
     const parsed = action.fields.safeParse(values, errorsIn(view))
@@ -76,9 +72,8 @@ export class ActionPages {
       const problems = parsed.error.issues.map(
         ({ path, message }) => `${labelOf(action, translate, String(path[0]))}: ${message}`
       )
-      return this.#form(view, values, problems)
+      return this.#form(values, problems)
     }
-    const scope = { source: this.#source, translate: translate }
     const query: PageQuery = { of: name => sent.get(name) ?? view.query.of(name) }
     let before = await this.#before(query)
     const hasChanged = sent.has(BEFORE) && sent.get(BEFORE) !== before
@@ -87,14 +82,14 @@ export class ActionPages {
       : ''
     if (viewer !== null && sent.has(CONFIRMED) && !hasChanged)
       try {
-        return await this.#run(view, parsed.data, viewer)
+        return await this.#run(parsed.data, viewer)
       } catch (error) {
         if (!(error instanceof CommandFailedError)) throw error
         // The viewer may try again, such as after the election of a leader.
         notice = error.message
         before = await this.#before(query)
       }
-    const preview = await this.#runner.preview(action, parsed.data, scope)
+    const preview = await this.#runner.preview(action, parsed.data, this.#scope)
     const fields = [...sent].filter(([name]) => name !== CONFIRMED && name !== BEFORE)
     const hidden = new Map([...fields, [BEFORE, before]])
     return {
@@ -105,19 +100,18 @@ export class ActionPages {
 
   /** Returns the settings before the change as text, with the name servers that they come from. */
   async #before(query: PageQuery): Promise<string> {
-    const present = (await this.#action.present?.(this.#source, query)) ?? null
+    const present = (await this.#action.present?.(this.#scope.source, query)) ?? null
     // The viewer may have chosen another cluster in another window.
-    return JSON.stringify([this.#source.admin.nameServers.addresses, present])
+    return JSON.stringify([this.#scope.source.admin.nameServers.addresses, present])
   }
 
-  async #run(view: View, input: z.output<Action['fields']>, viewer: Viewer): Promise<RenderedPage> {
-    const { translate, to } = view
-    const scope = { source: this.#source, translate: translate }
+  async #run(input: z.output<Action['fields']>, { name }: Viewer): Promise<RenderedPage> {
+    const { translate, to } = this.#view
     const { commands, summary, resultOf } = await this.#runner.run(
       this.#action,
       input,
-      scope,
-      viewer.name
+      this.#scope,
+      name
     )
     const problem = this.#action.problem?.(resultOf) ?? null
     const shown = (this.#action.summary?.(resultOf) ?? summary).trim()
@@ -128,15 +122,13 @@ ${shown === '' ? '' : html`<pre>${shown}</pre>`}${commandLines(translate, comman
     }
   }
 
-  async #form(
-    view: View,
-    values: Readonly<Record<string, unknown>>,
-    problems: readonly string[]
-  ): Promise<RenderedPage> {
-    const choices = (await this.#action.choices?.(this.#source)) ?? {}
+  async #form(values: FormContent['values'], problems: readonly string[]): Promise<RenderedPage> {
+    const [action, view] = [this.#action, this.#view]
+    const offersPlaces = 'place' in action.fields.shape && !action.isComplete
+    const choices = offersPlaces ? { place: await locations(this.#scope.source) } : {}
     return {
-      title: view.translate(this.#action.title),
-      body: actionForm(this.#action, view, { values, choices, problems })
+      title: view.translate(action.title),
+      body: actionForm(action, view, { values, choices, problems })
     }
   }
 }

@@ -13,13 +13,13 @@ import { ActionPages } from './actionPages.ts'
 import type { Assets } from './assets.ts'
 import { BusyError, isDenial, NotFoundError, TextError } from './errors.ts'
 import { failureText } from './failures.ts'
+import type { Sources } from './nameServers/sources.ts'
 import { openApiOf } from './openApi.ts'
 import type { Data } from './page.ts'
 import { ACTIONS, DOWNLOADS, MORE_DATA, PAGES } from './pages.ts'
 import { queryOf, Responder } from './responder.ts'
 import type { Runner } from './runner.ts'
 import { sendFile } from './sendFile.ts'
-import type { Sources } from './source.ts'
 import { LANGUAGES, translator } from './texts/texts.ts'
 import { contentOf, fileOf, fileWithPasswords } from './transfer/transfer.ts'
 
@@ -159,23 +159,11 @@ function servePages(app: Hono<Env>, responder: Responder, viewers: Viewers): voi
 function serveActions(app: Hono<Env>, responder: Responder, runner: Runner): void {
   for (const action of ACTIONS) {
     const pagesFor = (context: Context<Env>): ActionPages =>
-      new ActionPages(action, context.get('source'), runner)
-    app.post(`/api/actions/${action.name}`, async context => {
-      const view = responder.viewOf(context)
-      const { status, body } = await pagesFor(context).handleApi(
-        context,
-        view,
-        context.get('viewer')
-      )
-      return context.json(body, status)
-    })
+      new ActionPages(action, runner, context.get('source'), responder.viewOf(context))
+    app.post(`/api/actions/${action.name}`, context => pagesFor(context).handleApi(context))
     const path = `/actions/${action.name}`
-    app.get(path, async context => {
-      const view = responder.viewOf(context)
-      return responder.send(context, await pagesFor(context).show(view))
-    })
+    app.get(path, async context => responder.send(context, await pagesFor(context).show()))
     app.post(path, async context => {
-      const view = responder.viewOf(context)
       const form = Object.entries(await context.req.parseBody({ all: true }))
       const sent = new Map<string, string>()
       for (const [name, value] of form) {
@@ -183,10 +171,7 @@ function serveActions(app: Hono<Env>, responder: Responder, runner: Runner): voi
         const texts = parts.map(part => (part instanceof File ? part.text() : String(part)))
         sent.set(name, (await Promise.all(texts)).join(parts[0] instanceof File ? '\n' : ','))
       }
-      return responder.send(
-        context,
-        await pagesFor(context).submit(view, sent, context.get('viewer'))
-      )
+      return responder.send(context, await pagesFor(context).submit(sent, context.get('viewer')))
     })
   }
 }

@@ -1,5 +1,6 @@
 import { z } from 'zod'
 import { type Disk, type DiskFile, Mutex } from '../platform/index.ts'
+import { jsonOf } from './jsonFile.ts'
 
 /** Size at which the file is rotated, bytes. One older file is kept. */
 const FILE_BYTES_MAX = 16 * 1024 * 1024
@@ -98,13 +99,5 @@ export class Audit {
   #remember(entry: AuditEntry): void {
     this.#recent.push(entry)
     if (this.#recent.length > RECENT_MAX) this.#recent.shift()
-  }
-}
-
-function jsonOf(line: string): unknown {
-  try {
-    return JSON.parse(line)
-  } catch {
-    return null
   }
 }

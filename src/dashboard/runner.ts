@@ -10,7 +10,6 @@ import {
   Secret,
   type Word
 } from './action.ts'
-import type { Audit } from './audit.ts'
 import { translator } from './texts/texts.ts'
 
 /** Length at which arguments, such as message bodies, are truncated for display, characters. */
@@ -49,15 +48,13 @@ export class CommandFailedError extends Error {
 export class Runner {
   readonly #platform: Platform
   readonly #credentials: ToolCredentials
-  readonly #audit: Audit
   /** Directory for files of commands. */
   readonly #directory: string
 
-  constructor(platform: Platform, credentials: ToolCredentials, audit: Audit, directory: string) {
+  constructor(platform: Platform, credentials: ToolCredentials, directory: string) {
     this.#directory = directory
     this.#platform = platform
     this.#credentials = credentials
-    this.#audit = audit
   }
 
   async preview(action: Action, input: z.output<Action['fields']>, scope: Scope): Promise<Preview> {
@@ -80,7 +77,7 @@ export class Runner {
     const lines = (await action.commands?.(input, scope.source)) ?? []
     const commands = lines.map(line => this.#line(scope, line))
     const record = (outcome: string): Promise<void> =>
-      this.#audit.write({
+      scope.source.audit.write({
         atMs: this.#platform.clock.wallMs(),
         user,
         action: action.name,

@@ -13,7 +13,7 @@ import { Viewers } from './access/viewers.ts'
 import { appOf, LOOPBACK } from './app.ts'
 import { loadAssets } from './assets.ts'
 import { Audit } from './audit.ts'
-import { KnownSources } from './nameServers/sources.ts'
+import { Sources } from './nameServers/sources.ts'
 import { TlsSwitch } from './nameServers/tlsSwitch.ts'
 import { Runner } from './runner.ts'
 import { Schemas } from './schemas/schemas.ts'
@@ -43,7 +43,7 @@ export interface DashboardOptions {
   readonly addressHeader?: string | undefined
   /** Prefix of all paths, such as `/mq`. Default none. */
   readonly basePath?: string | undefined
-  /** `host:port` of proxies' ports for remoting clients, to show their state. */
+  /** `host:port` of proxies' ports for remoting clients, to show their state in the first entry. */
   readonly proxies?: readonly string[]
   /**
    * TLS of connections to name servers and brokers; administrators may switch `connects`. Default:
@@ -79,17 +79,12 @@ export async function openDashboard(options: DashboardOptions): Promise<Listener
   const basePath = basePathOf(options.basePath)
   const assets = await loadAssets(disk)
   const audit = await Audit.open(disk, directory)
-  const sources = await KnownSources.open({
-    client,
-    nameServers: options.nameServers,
+  const sources = await Sources.open({
+    ...options,
     platform,
     tls,
-    logger,
-    directory,
     audit,
-    schemas: await Schemas.open(clock, disk, directory),
-    proxies: options.proxies ?? [],
-    prometheus: options.prometheus ?? null
+    schemas: await Schemas.open(clock, disk, directory)
   })
   const { accessKey = '', secretKey = '' } = client
   const trail = new AuditTrail({
@@ -102,20 +97,15 @@ export async function openDashboard(options: DashboardOptions): Promise<Listener
   })
   const app = appOf({
     sources,
-    runner: new Runner(
-      platform,
-      accessKey === '' ? {} : { accessKey, secretKey },
-      audit,
-      directory
-    ),
+    runner: new Runner(platform, accessKey === '' ? {} : { accessKey, secretKey }, directory),
     viewers: new Viewers({
       clock,
       random,
       accounts,
       trail,
       role: isPrivate ? 'admin' : 'reader',
-      userHeader: options.userHeader ?? null,
-      addressHeader: options.addressHeader ?? null,
+      userHeader: options.userHeader,
+      addressHeader: options.addressHeader,
       path: basePath || '/'
     }),
     logger,

@@ -5,19 +5,18 @@ import {
   isIn,
   type Location,
   locationOptions,
-  locations,
   type Scope
 } from './action.ts'
 import { NotFoundError, TextError } from './errors.ts'
 import type { PageQuery } from './page.ts'
-import type { ClusterSource } from './source.ts'
+import type { ClusterSource, Located } from './source.ts'
 import type { Text, Translate } from './texts/texts.ts'
 
 /**
  * Describes objects that have settings on each broker group: topics or consumer groups. `S` is the
- * settings, and `P` a broker group with its copy of them.
+ * settings, and `Config` a broker group's form of them.
  */
-export interface Kind<S extends object, P extends { cluster: string; broker: string }> {
+export interface Kind<S extends object, Config> {
   /** Field with the name of an object. */
   readonly field: 'topic' | 'group'
   /** Fields of the form: the name, `place`, and the settings. */
@@ -27,31 +26,35 @@ export interface Kind<S extends object, P extends { cluster: string; broker: str
   readonly texts: { readonly known: Text; readonly unknown: Text }
   readonly labels: Readonly<Record<keyof S, Text>>
   /** Returns the broker groups that have the object. */
-  readonly find: (source: ClusterSource, name: string) => Promise<readonly P[]>
-  readonly settingsOf: (located: P) => S
+  readonly find: (source: ClusterSource, name: string) => Promise<readonly Located<Config>[]>
+  readonly settingsOf: (located: Located<Config>) => S
   /** Returns a sentence with the effect of a creation. */
   readonly created: (name: string, place: string, settings: S, translate: Translate) => string
   /** Returns the side effects of a change. */
   readonly warnings?: (before: S, after: S, translate: Translate) => readonly string[]
   /** Returns the `mqadmin` command that creates or changes. */
-  readonly command: (at: Location, name: string, settings: S, before: P | undefined) => CommandLine
+  readonly command: (
+    at: Location,
+    name: string,
+    settings: S,
+    before: Located<Config> | undefined
+  ) => CommandLine
   readonly pathOf: (name: string) => string
 }
 
 /** Creates the actions that create and change objects of a kind. */
-export function settingsActions<S extends object, P extends { cluster: string; broker: string }>(
-  kind: Kind<S, P>
+export function settingsActions<S extends object, Config>(
+  kind: Kind<S, Config>
 ): readonly [create: Action, change: Action] {
   type Input = S & { readonly place: string }
   const { field, fields, texts } = kind
   const nameIn = (input: object): string => String((input as Record<string, unknown>)[field])
-  const located = async (source: ClusterSource, name: string, place: string): Promise<P[]> =>
+  const located = async (source: ClusterSource, name: string, place: string) =>
     (await kind.find(source, name)).filter(
       ({ cluster, broker }) => place === '' || isIn(place, cluster, broker)
     )
   const shared = {
     fields,
-    choices: async (source: ClusterSource) => ({ place: await locations(source) }),
     commands: async (input: Input, source: ClusterSource): Promise<CommandLine[]> => {
       const name = nameIn(input)
       const [before] = await located(source, name, input.place)
@@ -89,7 +92,7 @@ export function settingsActions<S extends object, P extends { cluster: string; b
   // The fields are parsed before any function is called.
   return [create as unknown as Action, change as unknown as Action]
 
-  function differences(located: P, after: S, translate: Translate): string[] {
+  function differences(located: Located<Config>, after: S, translate: Translate): string[] {
     const before = kind.settingsOf(located)
     const changed = (Object.keys(kind.labels) as (keyof S)[])
       .filter(name => after[name] !== undefined && before[name] !== after[name])

@@ -15,9 +15,9 @@ import { BoundedMap, type Clock, reasonOf, withUptimeTimeout } from '../platform
 import { type DrainStatus, type OpenMessages, RequestCode } from '../protocol/index.ts'
 import type { Audit } from './audit.ts'
 import { TextError } from './errors.ts'
-import type { Failure } from './failures.ts'
 import type { TimeSeriesSource } from './history/history.ts'
 import { type LagTrend, LagTrends } from './history/lagTrends.ts'
+import type { Sources } from './nameServers/sources.ts'
 import { type BrokerOverview, queryOverview, withoutFigures } from './overview.ts'
 import type { Schemas } from './schemas/schemas.ts'
 
@@ -41,29 +41,9 @@ export interface BrokerLocation {
   readonly address: string
 }
 
-/**
- * Everything that the console can show: name servers with the clusters that they know. Names of
- * entries are the addresses, as `host:port;host:port`.
- */
-export interface Sources {
-  readonly names: readonly string[]
-  /** The entry that viewers see by default. */
-  readonly default: SharedSource
-  find(name: string): SharedSource | null
-  /** Resolves to why a request has failed, from its error or a text of `unhealthy`. */
-  explain(error: unknown): Promise<Failure>
-  /** Rejects with TextError if there are too many. */
-  add(nameServers: string): Promise<void>
-  /** Rejects with TextError for an entry of the configuration. */
-  remove(name: string): Promise<void>
-  /** Whether an administrator has added the entry. */
-  isAdded(name: string): boolean
-  /** Makes an entry the default until the console restarts. */
-  prefer(name: string): void
-  /** Whether connections to name servers and brokers are encrypted. */
-  readonly usesTls: boolean
-  /** Reconnects with or without TLS. The choice lasts until the console restarts. */
-  useTls(usesTls: boolean): Promise<void>
+/** A broker group with its settings of a topic or consumer group. */
+export interface Located<Config> extends BrokerLocation {
+  readonly config: Config
 }
 
 /** A source before it has a viewer. It can only read what is cached for all viewers. */
@@ -72,7 +52,7 @@ export type SharedSource = Omit<ClusterSource, 'admin'>
 /** The client and the cache that all viewers of a source share. */
 interface Shared {
   admin: Admin
-  cached: Cached
+  cached: ReturnType<typeof cachedOf>
   trends: LagTrends
   /** Members whose probe has timed out. Pages do not wait for them until they have responded. */
   silent: BoundedMap<string, true>
@@ -281,17 +261,6 @@ interface ProbedGroup {
   readonly failure: string
 }
 
-interface Cached {
-  readonly clusters: TtlCache<Membership>
-  readonly runtimeStats: TtlCache<ReadonlyMap<string, string>>
-  readonly topics: TtlCache<ReadonlyMap<string, TopicConfig>>
-  readonly groups: TtlCache<ReadonlyMap<string, SubscriptionGroupConfig>>
-  readonly overviews: TtlCache<BrokerOverview>
-  readonly drains: TtlCache<DrainStatus>
-  readonly open: TtlCache<OpenMessages | null>
-  readonly knownOpen: TtlCache<OpenMessages | null>
-}
-
 function connect(options: ConsoleClientOptions, clock: Clock): Shared {
   const admin = new Admin(options)
   if (options.accessKey)
@@ -304,7 +273,7 @@ function connect(options: ConsoleClientOptions, clock: Clock): Shared {
   }
 }
 
-function cachedOf(admin: Admin, clock: Clock): Cached {
+function cachedOf(admin: Admin, clock: Clock) {
   const ttlOf = (tookMs: number): number =>
     Math.min(TTL_MS_MAX, Math.max(TTL_MS, tookMs / DUTY_CYCLE))
   const cached = <T>(find: (key: string) => Promise<T>): TtlCache<T> =>

@@ -5,6 +5,7 @@ import { decode, sign, verify } from 'hono/jwt'
 import { auth } from 'hono/utils/basic-auth'
 import { type Attempt, type AuditTrail, shortened } from '../../access/index.ts'
 import type { Clock, Random } from '../../platform/index.ts'
+import type { DashboardOptions } from '../server.ts'
 import type { ClusterSource } from '../source.ts'
 import type { Language } from '../texts/texts.ts'
 import type { Account, ConsoleAccounts, Role } from './accounts.ts'
@@ -29,7 +30,7 @@ export interface Env {
   Variables: { viewer: Viewer; language: Language; source: ClusterSource }
 }
 
-export interface ViewersOptions {
+export interface ViewersOptions extends Pick<DashboardOptions, 'userHeader' | 'addressHeader'> {
   readonly clock: Clock
   readonly random: Random
   /** null if the console has no accounts. */
@@ -37,10 +38,6 @@ export interface ViewersOptions {
   readonly trail: AuditTrail
   /** Role of all viewers if there are no accounts. */
   readonly role: Role
-  /** Header in which a proxy names the user it has authenticated; null if there is none. */
-  readonly userHeader: string | null
-  /** Header in which a proxy names the viewer's IP address; null if there is none. */
-  readonly addressHeader: string | null
   /** Path of cookies. */
   readonly path: string
 }
@@ -66,7 +63,7 @@ export class Viewers {
   async of(context: Context<Env>): Promise<Viewer | null> {
     const { accounts, role, userHeader } = this.#options
     if (accounts === null) return { name: 'local', role }
-    const named = userHeader === null ? undefined : context.req.header(userHeader)
+    const named = userHeader === undefined ? undefined : context.req.header(userHeader)
     if (named) return { name: named, role: (await accounts.find(named))?.role ?? 'reader' }
     const credentials = auth(context.req.raw)
     if (credentials !== undefined)
@@ -137,7 +134,7 @@ export class Viewers {
 
   #addressOf({ req, env }: Context<Env>): string {
     const { addressHeader } = this.#options
-    const named = addressHeader === null ? undefined : req.header(addressHeader)
+    const named = addressHeader === undefined ? undefined : req.header(addressHeader)
     // Proxies append to the value that the viewer sent, which cannot be trusted.
     return named?.split(',').at(-1)?.trim() || env.address
   }

@@ -10,7 +10,6 @@ import {
   labelled,
   locationField,
   locationOptions,
-  locations,
   nameField,
   Secret
 } from '../action.ts'
@@ -25,9 +24,6 @@ const user = nameField('User')
 const password = z.string().trim().min(1).max(PASSWORD_MAX)
 const type = labelled(z.enum(USER_TYPES), 'Type', 'Super users may do everything').default('Normal')
 
-const choices = async (source: ClusterSource): Promise<{ place: readonly string[] }> => ({
-  place: await locations(source)
-})
 const next = (): string => '/acl'
 
 const createUser = action({
@@ -41,7 +37,6 @@ const createUser = action({
     }),
     type
   }),
-  choices,
   effect: async ({ user, place, type }, { source, translate }) => {
     if ((await usersIn(source, place, user)).length > 0)
       throw new TextError('The user {0} exists already', [user])
@@ -90,7 +85,6 @@ const changeUser = action({
     type,
     status: labelled(z.enum(USER_STATES), 'State').default('enable')
   }),
-  choices,
   present: async (source, query) => {
     const [{ type, status }] = await requireUser(source, query.of('place'), query.of('user'))
     return {
@@ -178,7 +172,6 @@ const createPolicy = action({
   name: 'createPolicy',
   title: 'Create policy',
   fields: policyFields,
-  choices,
   effect: async (input, { source, translate }) => {
     const { user, place, resource, permissions, decision } = input
     await requireUser(source, place, user)
@@ -197,7 +190,6 @@ const changePolicy = action({
   name: 'changePolicy',
   title: 'Change policy',
   fields: policyFields,
-  choices,
   present: async (source, query) => {
     const [place, user, resource] = ['place', 'user', 'resource'].map(name => query.of(name))
     const { actions, decision, sourceIps } = await requirePolicy(source, place!, user!, resource!)

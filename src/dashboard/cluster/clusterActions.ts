@@ -1,18 +1,19 @@
 import { z } from 'zod'
-import { brokerCommands, memberCommands } from '../../admin/index.ts'
+import { brokerCommands, type Command, memberCommands, type Target } from '../../admin/index.ts'
 import type { RaftMember, RaftStatus } from '../../client/index.ts'
 import {
   type Action,
   action,
+  type CommandLine,
   commandLine,
   countField,
-  type Location,
   labelled,
   nameField,
   Secret
 } from '../action.ts'
 import { NotFoundError, TextError } from '../errors.ts'
 import type { ClusterSource } from '../source.ts'
+import type { Translate } from '../texts/texts.ts'
 import { memberAt, redactedValue } from './broker.ts'
 
 const address = nameField('Address')
@@ -73,12 +74,7 @@ export const transferLeadership = action({
       )
     ]
   },
-  commands: async ({ broker, node }, source) => [
-    commandLine(memberCommands.raftTransferLeader, {
-      ...(await groupOptions(source, broker)),
-      nodeId: node
-    })
-  ],
+  commands: (input, source) => memberCommand(memberCommands.raftTransferLeader, input, source),
   next: () => '/'
 })
 
@@ -101,24 +97,10 @@ export const addMember = action({
     const status = await raftOf(source, broker)
     if (status.members.some(({ id, role }) => id === node && role === 'voter'))
       throw new TextError('{0} is already a member', [node])
-    const voters = status.members.filter(({ role }) => role === 'voter').length + 1
-    return [translate('{0} replicates the log, then becomes a voter.', node), majorityText(voters)]
-
-    function majorityText(count: number): string {
-      return translate(
-        'The group then has {0} voters and tolerates the loss of {1}.',
-        count,
-        (count - 1) >> 1
-      )
-    }
+    const text = translate('{0} replicates the log, then becomes a voter.', node)
+    return [text, majorityText(status, 1, translate)]
   },
-  commands: async ({ broker, node, priority }, source) => [
-    commandLine(memberCommands.raftAddMember, {
-      ...(await groupOptions(source, broker)),
-      nodeId: node,
-      priority: priority || undefined
-    })
-  ],
+  commands: (input, source) => memberCommand(memberCommands.raftAddMember, input, source),
   next: () => '/'
 })
 
@@ -131,25 +113,25 @@ export const removeMember = action({
   effect: async ({ broker, node }, { source, translate }) => {
     const status = await raftOf(source, broker)
     const { role } = memberOf(status, node)
-    const voters = status.members.filter(member => member.role === 'voter').length
-    const left = role === 'voter' ? voters - 1 : voters
     return [
       translate('Removes {0} from {1}. Its disk is kept.', node, broker),
-      translate(
-        'The group then has {0} voters and tolerates the loss of {1}.',
-        left,
-        (left - 1) >> 1
-      )
+      majorityText(status, role === 'voter' ? -1 : 0, translate)
     ]
   },
-  commands: async ({ broker, node }, source) => [
-    commandLine(memberCommands.raftRemoveMember, {
-      ...(await groupOptions(source, broker)),
-      nodeId: node
-    })
-  ],
+  commands: (input, source) => memberCommand(memberCommands.raftRemoveMember, input, source),
   next: () => '/'
 })
+
+/** Describes the group after it has gained `change` voters. */
+function majorityText({ members }: RaftStatus, change: number, translate: Translate): string {
+  const voters = members.filter(({ role }) => role === 'voter').length + change
+  const tolerated = (voters - 1) >> 1
+  return translate(
+    'The group then has {0} voters and tolerates the loss of {1}.',
+    voters,
+    tolerated
+  )
+}
 
 export const CLUSTER_ACTIONS: readonly Action[] = [
   changeSetting,
@@ -185,13 +167,18 @@ async function raftOf(source: ClusterSource, broker: string): Promise<RaftStatus
 }
 
 /**
- * Returns the option that selects a Raft group. It uses the cluster, so that the command survives a
- * failover, or a member if the cluster has other groups.
+ * Returns the command for a member. It selects the Raft group by its cluster, so that the command
+ * survives a failover, or by a member if the cluster has other groups.
  */
-async function groupOptions(source: ClusterSource, broker: string): Promise<Location> {
+async function memberCommand(
+  command: Command<unknown, Target & { nodeId: unknown; priority?: unknown }>,
+  { broker, node, priority }: { broker: string; node: string; priority?: number },
+  source: ClusterSource
+): Promise<CommandLine[]> {
   const { cluster, address } = await groupOf(source, broker)
   const groups = (await source.clusters()).clusters.get(cluster) ?? []
-  return groups.length === 1 ? { clusterName: cluster } : { brokerAddr: address }
+  const at = groups.length === 1 ? { clusterName: cluster } : { brokerAddr: address }
+  return [commandLine(command, { ...at, nodeId: node, ...(priority ? { priority } : {}) })]
 }
 
 function memberOf({ members }: RaftStatus, node: string): RaftMember {

@@ -16,7 +16,8 @@ import {
   labelled,
   locationField,
   nameField,
-  type Scope
+  type Scope,
+  timeField
 } from '../action.ts'
 import { NotFoundError, TextError } from '../errors.ts'
 import { timeOf } from '../page.ts'
@@ -24,7 +25,7 @@ import { settingsActions } from '../settings.ts'
 import type { ClusterSource } from '../source.ts'
 import type { Text, Translate } from '../texts/texts.ts'
 import { routeOf } from '../topics/topics.ts'
-import { connections, groupConfigs, type LocatedGroup } from './groups.ts'
+import { connections, groupConfigs } from './groups.ts'
 
 const RETRIES_MAX = 1_000
 const RETRY_QUEUES_MAX = 1_000
@@ -54,7 +55,7 @@ const groupFields = z.object({
 })
 type Settings = Omit<z.output<typeof groupFields>, 'group' | 'place'>
 
-const [createGroup, changeGroup] = settingsActions<Settings, LocatedGroup>({
+const [createGroup, changeGroup] = settingsActions<Settings, SubscriptionGroupConfig>({
   field: 'group',
   fields: groupFields,
   create: { name: 'createGroup', title: 'Create group' },
@@ -204,11 +205,7 @@ const resetOffset = action({
   fields: z.object({
     group,
     topic,
-    time: labelled(
-      z.string().refine(text => timeOf(text) !== null, 'needs a time such as 2026-12-31T08:00'),
-      'Time',
-      'The group continues with the first message stored at this time or later'
-    ).meta({ input: 'datetime-local' })
+    time: timeField('The group continues with the first message stored at this time or later')
   }),
   effect: ({ group, topic, time }, scope) => offsetChangeEffect(scope, group, topic, timeOf(time)),
   commands: async ({ group, topic, time }) => [
@@ -224,9 +221,7 @@ const skipBacklog = action({
   isComplete: true,
   isDangerous: true,
   effect: ({ group, topic }, scope) => offsetChangeEffect(scope, group, topic, null),
-  commands: async ({ group, topic }) => [
-    commandLine(offsetCommands.skipAccumulatedMessage, { group, topic })
-  ],
+  commands: async named => [commandLine(offsetCommands.skipAccumulatedMessage, named)],
   next: groupPath
 })
 

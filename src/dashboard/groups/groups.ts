@@ -19,7 +19,7 @@ import { softwareOf, versionOf } from '../clients/software.ts'
 import { NotFoundError } from '../errors.ts'
 import { matchesSearch, type PageQuery, paginate, type TablePage } from '../page.ts'
 import { type Sorting, sortRows } from '../sorting.ts'
-import type { ClusterSource } from '../source.ts'
+import type { ClusterSource, Located } from '../source.ts'
 import { backlogsOf, type GroupBacklog, NO_OUTLOOK, outlookFields, outlookOf } from './backlogs.ts'
 import { countJobs, jobsOfTopic } from './jobCounts.ts'
 import { findKeys, keysResponse } from './keys.ts'
@@ -340,17 +340,12 @@ export async function loadGroup(
   }
 }
 
-export interface LocatedGroup {
-  readonly cluster: string
-  readonly broker: string
-  /** `host:port` of the leader, or of any member while there is none. */
-  readonly address: string
-  readonly config: SubscriptionGroupConfig
-}
-
 /** Returns a group's settings at each broker group that has it. */
-export async function groupConfigs(source: ClusterSource, group: string): Promise<LocatedGroup[]> {
-  const found: LocatedGroup[] = []
+export async function groupConfigs(
+  source: ClusterSource,
+  group: string
+): Promise<Located<SubscriptionGroupConfig>[]> {
+  const found: Located<SubscriptionGroupConfig>[] = []
   for (const location of await source.locations()) {
     const config = (await source.groups(location.address)).get(group)
     if (config !== undefined) found.push({ ...location, config })

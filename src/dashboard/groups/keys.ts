@@ -2,7 +2,7 @@
 import { html } from 'hono/html'
 import { z } from 'zod'
 import { keyCommands, keyProgressOf } from '../../admin/index.ts'
-import { type Action, action, commandLine, labelled, nameField, type Scope } from '../action.ts'
+import { type Action, action, commandLine, nameField, type Scope, timeField } from '../action.ts'
 import { NotFoundError } from '../errors.ts'
 import { type Html, type PageQuery, page, timeOf, type View } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
@@ -172,9 +172,7 @@ export const KEY_ACTIONS: readonly Action[] = [
       ),
       await backlogText(named, scope)
     ],
-    commands: async ({ group, topic, key }) => [
-      commandLine(keyCommands.retryKey, { group, topic, key })
-    ],
+    commands: async named => [commandLine(keyCommands.retryKey, named)],
     next: keysPath
   }),
   action({
@@ -191,20 +189,14 @@ export const KEY_ACTIONS: readonly Action[] = [
       ),
       await backlogText(named, scope)
     ],
-    commands: async ({ group, topic, key }) => [
-      commandLine(keyCommands.skipKey, { group, topic, key })
-    ],
+    commands: async named => [commandLine(keyCommands.skipKey, named)],
     next: keysPath
   }),
   action({
     name: 'rewindKey',
     title: 'Rewind a key',
     fields: keyFields.extend({
-      time: labelled(
-        z.string().refine(text => timeOf(text) !== null, 'needs a time such as 2026-12-31T08:00'),
-        'Time',
-        'The key continues with its first message stored at this time or later'
-      ).meta({ input: 'datetime-local' })
+      time: timeField('The key continues with its first message stored at this time or later')
     }),
     effect: async ({ group, topic, key }, { source, translate }) => {
       await requireKeys(source, group, topic, key)

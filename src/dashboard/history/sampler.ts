@@ -1,6 +1,6 @@
 import { type Clock, type Logger, PeriodicTask, reasonOf } from '../../platform/index.ts'
 import type { ClusterSource } from '../source.ts'
-import { isUserTopic, ownTopics } from '../topics/kinds.ts'
+import { userTopics } from '../topics/topics.ts'
 import type { History } from './history.ts'
 import { seriesOf } from './series.ts'
 
@@ -81,11 +81,7 @@ export class Sampler {
 
   /** Queries the rates of the least recently queried topics. */
   async #queryTopics(brokers: readonly string[]): Promise<void> {
-    const own = ownTopics(await this.#source.clusters())
-    const known = new Set<string>()
-    for (const address of brokers)
-      for (const [name, config] of await this.#source.topics(address))
-        if (isUserTopic(config, own)) known.add(name)
+    const known = new Set(await userTopics(this.#source))
     for (const name of this.#rates.keys()) if (!known.has(name)) this.#rates.delete(name)
     const fresh = [...known].filter(name => !this.#rates.has(name))
     for (const name of [...fresh, ...this.#rates.keys()].slice(0, TOPICS_PER_ROUND)) {

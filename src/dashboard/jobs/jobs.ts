@@ -99,9 +99,7 @@ export const JOB_ACTIONS: readonly Action[] = [
         translate('An application that defines the job at startup will recreate it.')
       ]
     },
-    commands: async ({ topic, name }) => [
-      commandLine(jobCommands.removeRepeatingJob, { topic, name })
-    ],
+    commands: async named => [commandLine(jobCommands.removeRepeatingJob, named)],
     next: () => '/jobs'
   })
 ]

@@ -1,3 +1,5 @@
+import { jsonOf } from '../jsonFile.ts'
+
 /** Bytes of a body that are shown at most. */
 const SHOWN_BYTES_MAX = 65_536
 const PREVIEW_CHARACTERS = 120
@@ -41,12 +43,7 @@ const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|[,:{}[\]]|[^\s,:{}[\]"]+/g
  * because parsing would make numbers lose digits.
  */
 function indented(json: string): string | null {
-  if (!/^\s*[[{]/.test(json)) return null
-  try {
-    JSON.parse(json)
-  } catch {
-    return null
-  }
+  if (!/^\s*[[{]/.test(json) || jsonOf(json) === undefined) return null
   let shown = ''
   let level = 0
   let before = ''

@@ -1,4 +1,4 @@
-import type { MessageQueue, TopicOffset } from '../../client/index.ts'
+import { type MessageQueue, queueKey, type TopicOffset } from '../../client/index.ts'
 import { gapsOf, type QueueGaps } from '../../protocol/index.ts'
 import type { ClusterSource } from '../source.ts'
 import { topicConfigs } from '../topics/topics.ts'
@@ -19,7 +19,7 @@ export function queueBoundsOf(source: ClusterSource, topic: string): QueueBounds
   let request: Promise<ReadonlyMap<string, TopicOffset>> | null = null
   const known = async (queue: MessageQueue): Promise<TopicOffset | undefined> => {
     request ??= offsetsOf(source, topic)
-    return (await request).get(nameOf(queue))
+    return (await request).get(queueKey(queue))
   }
   // The bounds of static topics are unknown: their brokers use other offsets.
   return {
@@ -36,10 +36,6 @@ async function offsetsOf(
   const offsets = new Map<string, TopicOffset>()
   for (const { address } of await topicConfigs(source, topic))
     for (const [queue, each] of (await source.admin.topics.stats(address, topic)).offsetTable)
-      offsets.set(nameOf(queue), each)
+      offsets.set(queueKey(queue), each)
   return offsets
-}
-
-function nameOf({ brokerName, queueId }: MessageQueue): string {
-  return `${brokerName} ${queueId}`
 }

@@ -1,9 +1,11 @@
 /** Actions that retry, skip, abort, resend or cancel a single message. */
+
 import { isUtf8 } from 'node:buffer'
 import { z } from 'zod'
 import { jobCommands, remedyCommands, trackMessage } from '../../admin/index.ts'
 import { type Action, action, commandLine, labelled, nameField, type Scope } from '../action.ts'
 import { TextError } from '../errors.ts'
+import { jsonOf } from '../jsonFile.ts'
 import type { ClusterSource } from '../source.ts'
 import { messagePath } from '../views/html.ts'
 import { type GroupState, groupStatesOf } from './groupStates.ts'
@@ -72,12 +74,14 @@ async function requireSingle(
     )
 }
 
-const next = ({ id }: { id: string }): string => messagePath(id)
+/** Declares an action on a message. Its commands only repeat the effect, with the message's id. */
+function messageAction<F extends z.ZodObject<{ id: z.ZodString }>>(
+  input: Omit<Action<F>, 'next'>
+): Action {
+  return action({ ...input, summary: () => '', next: ({ id }) => messagePath(id) })
+}
 
-/** The commands only repeat the effect, with the message's id. */
-const summary = (): string => ''
-
-const retryMessage = action({
+const retryMessage = messageAction({
   name: 'retryMessage',
   title: 'Retry now',
   fields,
@@ -91,12 +95,10 @@ const retryMessage = action({
   },
   commands: async (named, source) => [
     commandLine(remedyCommands.retryMessage, await messageOptions(source, named))
-  ],
-  summary,
-  next
+  ]
 })
 
-const skipMessage = action({
+const skipMessage = messageAction({
   name: 'skipMessage',
   title: 'Skip message',
   fields,
@@ -114,12 +116,10 @@ const skipMessage = action({
     const options = await messageOptions(source, named)
     await requireSingle(source, options)
     return [commandLine(remedyCommands.skipMessage, options)]
-  },
-  summary,
-  next
+  }
 })
 
-const abortMessage = action({
+const abortMessage = messageAction({
   name: 'abortMessage',
   title: 'Abort job',
   fields: fields.extend({
@@ -138,9 +138,7 @@ const abortMessage = action({
     const options = await messageOptions(source, named)
     await requireSingle(source, options, 'IN_FLIGHT')
     return [commandLine(remedyCommands.abortMessage, { ...options, reason })]
-  },
-  summary,
-  next
+  }
 })
 
 function inProgressWarning(groupState: GroupState, translate: Scope['translate']): string[] {
@@ -160,7 +158,7 @@ async function resendEffect(named: MessageFields, { source, translate }: Scope):
   ]
 }
 
-const resendMessage = action({
+const resendMessage = messageAction({
   name: 'resendMessage',
   title: 'Resend',
   fields,
@@ -168,9 +166,7 @@ const resendMessage = action({
   effect: resendEffect,
   commands: async (named, source) => [
     commandLine(remedyCommands.resendMessage, await messageOptions(source, named))
-  ],
-  summary,
-  next
+  ]
 })
 
 /**
@@ -190,7 +186,7 @@ async function bodyOf(source: ClusterSource, named: MessageFields): Promise<stri
   return text
 }
 
-const correctMessage = action({
+const correctMessage = messageAction({
   name: 'correctMessage',
   title: 'Correct and resend',
   fields: fields.extend({
@@ -200,7 +196,8 @@ const correctMessage = action({
     body: await bodyOf(source, { id: of('id'), group: of('group') })
   }),
   effect: async ({ body, ...named }, scope) => {
-    const isBroken = isJson(await bodyOf(scope.source, named)) && !isJson(body)
+    const isBroken =
+      jsonOf(await bodyOf(scope.source, named)) !== undefined && jsonOf(body) === undefined
     return [
       ...(isBroken
         ? [scope.translate('Careful: the old body is JSON, and the new one is not.')]
@@ -219,19 +216,8 @@ const correctMessage = action({
         body: text
       })
     ]
-  },
-  summary,
-  next
-})
-
-function isJson(text: string): boolean {
-  try {
-    JSON.parse(text)
-    return true
-  } catch {
-    return false
   }
-}
+})
 
 /** Rejects unless the message is delayed. */
 async function requireDelayed(source: ClusterSource, id: string): Promise<MessageStates> {
@@ -240,7 +226,7 @@ async function requireDelayed(source: ClusterSource, id: string): Promise<Messag
   throw new TextError('The message is no longer delayed.')
 }
 
-const deliverMessageNow = action({
+const deliverMessageNow = messageAction({
   name: 'deliverMessageNow',
   title: 'Deliver now',
   fields: fields.pick({ id: true }),
@@ -258,12 +244,10 @@ const deliverMessageNow = action({
   commands: async ({ id }, source) => {
     const { topic, uniqueId } = await loadMessageStates(source, id)
     return [commandLine(jobCommands.deliverMessageNow, { topic, msgId: uniqueId })]
-  },
-  summary,
-  next
+  }
 })
 
-const cancelMessage = action({
+const cancelMessage = messageAction({
   name: 'cancelMessage',
   title: 'Cancel message',
   fields: fields.pick({ id: true }),
@@ -277,9 +261,7 @@ const cancelMessage = action({
     const { topic, uniqueId } = await loadMessageStates(source, id)
     await requireSingle(source, { topic, group: '', msgId: uniqueId })
     return [commandLine(jobCommands.cancelMessage, { topic, msgId: uniqueId })]
-  },
-  summary,
-  next
+  }
 })
 
 export const REMEDY_ACTIONS: readonly Action[] = [

@@ -7,6 +7,7 @@ import {
   subscribeQueues
 } from '../../client/index.ts'
 import { DEAD_LETTER_REASON } from '../../protocol/index.ts'
+import { jsonOf } from '../jsonFile.ts'
 import { type PageQuery, timeOf } from '../page.ts'
 import type { BodyReader } from '../schemas/bodyReader.ts'
 import type { ClusterSource } from '../source.ts'
@@ -123,12 +124,7 @@ function pairOf(text: string): [name: string, value: string | null] {
  * for any value.
  */
 function hasValue(body: string, path: string, expected: string | null): boolean {
-  let value: unknown
-  try {
-    value = JSON.parse(body)
-  } catch {
-    return false
-  }
+  let value = jsonOf(body)
   for (const name of path.split('.')) {
     if (typeof value !== 'object' || value === null || !Object.hasOwn(value, name)) return false
     value = (value as Readonly<Record<string, unknown>>)[name]
@@ -295,34 +291,23 @@ async function lastOf<T>(
   }
 }
 
+/** Reads the messages of a queue from one offset to another, which is not included. */
 async function between<T>(
-  source: ClusterSource,
+  { admin }: ClusterSource,
   queue: MessageQueue,
   from: number,
   end: number,
   take: Take<T>
 ): Promise<Read<T>[]> {
   const read: Read<T>[] = []
-  for await (const message of messagesIn(source, queue, from, end))
-    read.push({
-      id: message.offsetMessageId,
-      storeMs: message.storeTimestamp,
-      kept: await take(message)
-    })
-  return read
-}
-
-/** Yields the messages of a queue from one offset to another, which is not included. */
-async function* messagesIn(
-  { admin }: ClusterSource,
-  queue: MessageQueue,
-  from: number,
-  end: number
-): AsyncGenerator<ReceivedMessage> {
   for (let at = from; at < end; ) {
     const { messages, nextOffset } = await admin.messages.pull(queue, at, { maxMessages: end - at })
-    for (const message of messages) if (message.queueOffset < end) yield message
-    if (nextOffset <= at) return
+    for (const message of messages) {
+      const { offsetMessageId: id, storeTimestamp: storeMs, queueOffset } = message
+      if (queueOffset < end) read.push({ id, storeMs, kept: await take(message) })
+    }
+    if (nextOffset <= at) break
     at = nextOffset
   }
+  return read
 }

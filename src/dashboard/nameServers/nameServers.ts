@@ -3,7 +3,7 @@ import { z } from 'zod'
 import { compareText } from '../../protocol/index.ts'
 import { type Action, action, labelled, nameField } from '../action.ts'
 import { failureResponse, NO_FAILURE, stateCell } from '../failures.ts'
-import { page, type View } from '../page.ts'
+import { type Html, page, type View } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 import { actionLink, definitionList, table } from '../views/html.ts'
 import { nameOf } from './sources.ts'
@@ -43,7 +43,7 @@ export const NAME_SERVER_PAGES = [
   })
 ]
 
-function connections(usesTls: boolean, view: View): ReturnType<typeof html> {
+function connections(usesTls: boolean, view: View): Html {
   const { translate } = view
   const [text, on] = usesTls ? (['Turn off', 'false'] as const) : (['Turn on', 'true'] as const)
   return html`<h2>${translate('Connections')}</h2>
@@ -75,7 +75,7 @@ async function rowOf(source: ClusterSource, nameServers: string): Promise<Row> {
   }
 }
 
-function state(row: Row, { translate }: View): ReturnType<typeof html> {
+function state(row: Row, { translate }: View): Html {
   const marks = [
     row.isShown ? translate('shown now') : '',
     row.isDefault ? translate('default') : ''
@@ -83,10 +83,7 @@ function state(row: Row, { translate }: View): ReturnType<typeof html> {
   return html`${stateCell(row, translate)} ${marks.join(', ')}`
 }
 
-function links(
-  { nameServers, isShown, isDefault, isAdded }: Row,
-  view: View
-): ReturnType<typeof html> {
+function links({ nameServers, isShown, isDefault, isAdded }: Row, view: View): Html {
   const { translate, to } = view
   const field = { nameServers }
   return html`${isShown ? '' : html`<a class="button" href="${to('/', field)}">${translate('Show')}</a> `}${isDefault ? '' : actionLink(view, 'preferNameServers', 'Make default', { servers: nameServers })}${isAdded ? actionLink(view, 'removeNameServers', 'Remove', { servers: nameServers }) : ''}`
@@ -109,10 +106,9 @@ const addNameServers = action({
   name: 'addNameServers',
   title: 'Add name servers',
   fields: z.object({ servers }),
-  effect: ({ servers }, { translate }) =>
-    Promise.resolve([
-      translate('The console can then show the clusters of {0} too.', nameOf(servers))
-    ]),
+  effect: ({ servers }, { translate }) => [
+    translate('The console can then show the clusters of {0} too.', nameOf(servers))
+  ],
   change: ({ servers }, { sources }) => sources.add(servers),
   next: () => '/name-servers'
 })
@@ -122,10 +118,9 @@ const removeNameServers = action({
   title: 'Remove name servers',
   fields: z.object({ servers }),
   isComplete: true,
-  effect: ({ servers }, { translate }) =>
-    Promise.resolve([
-      translate('The console removes {0} and its charts. Their clusters are not affected.', servers)
-    ]),
+  effect: ({ servers }, { translate }) => [
+    translate('The console removes {0} and its charts. Their clusters are not affected.', servers)
+  ],
   change: ({ servers }, { sources }) => sources.remove(nameOf(servers)),
   next: () => '/name-servers'
 })
@@ -135,11 +130,10 @@ const preferNameServers = action({
   title: 'Change the default',
   fields: z.object({ servers }),
   isComplete: true,
-  effect: ({ servers }, { translate }) =>
-    Promise.resolve([
-      translate('Viewers see {0} by default, until the console restarts.', servers)
-    ]),
-  change: ({ servers }, { sources }) => Promise.resolve(sources.prefer(nameOf(servers))),
+  effect: ({ servers }, { translate }) => [
+    translate('Viewers see {0} by default, until the console restarts.', servers)
+  ],
+  change: ({ servers }, { sources }) => sources.prefer(nameOf(servers)),
   next: () => '/name-servers'
 })
 
@@ -149,14 +143,11 @@ const switchTls = action({
   fields: z.object({ on: labelled(z.boolean(), 'TLS') }),
   isComplete: true,
   effect: ({ on }, { source, translate }) => {
-    if (on === source.sources.usesTls) return Promise.resolve([translate('Changes nothing.')])
-    return Promise.resolve([
-      on
-        ? translate('The console connects to name servers and brokers with TLS, until it restarts.')
-        : translate(
-            'The console connects to name servers and brokers without TLS, until it restarts.'
-          )
-    ])
+    if (on === source.sources.usesTls) return [translate('Changes nothing.')]
+    const text = on
+      ? 'The console connects to name servers and brokers with TLS, until it restarts.'
+      : 'The console connects to name servers and brokers without TLS, until it restarts.'
+    return [translate(text)]
   },
   change: ({ on }, { sources }) => sources.useTls(on),
   next: () => '/name-servers'

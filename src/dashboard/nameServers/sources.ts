@@ -1,8 +1,8 @@
 import { z } from 'zod'
 import { diagnose } from '../../admin/index.ts'
-import { ClientError, type ClientOptions, parseNameServers } from '../../client/index.ts'
+import { ClientError, parseNameServers } from '../../client/index.ts'
 import { TtlCache } from '../../client/parts.ts'
-import { type Logger, Mutex, type Platform, reasonOf } from '../../platform/index.ts'
+import { Mutex, reasonOf } from '../../platform/index.ts'
 import type { Audit } from '../audit.ts'
 import { NotFoundError, TextError } from '../errors.ts'
 import { type Failure, failureOf } from '../failures.ts'
@@ -11,7 +11,8 @@ import { Prometheus } from '../history/prometheus.ts'
 import { Sampler } from '../history/sampler.ts'
 import { JsonFile } from '../jsonFile.ts'
 import type { Schemas } from '../schemas/schemas.ts'
-import { ClusterSource, type Sources } from '../source.ts'
+import type { DashboardOptions } from '../server.ts'
+import { ClusterSource, type SharedSource } from '../source.ts'
 import type { TlsSwitch } from './tlsSwitch.ts'
 
 /** Time for which the cause of a failure is kept, ms: finding it takes several connections. */
@@ -19,22 +20,11 @@ const DIAGNOSIS_MS = 10_000
 /** Maximum number of entries. Each needs a client and chart samples. */
 const ENTRIES_MAX = 50
 
-export interface SourcesOptions {
-  /** Options of the client, except `nameServers`. */
-  readonly client: ClientOptions
-  /** Name servers of each cluster, or of several, as `host:port;host:port`. */
-  readonly nameServers: readonly string[]
-  readonly platform: Platform
+export interface SourcesOptions extends Omit<DashboardOptions, 'tls'> {
   /** Its network is that of `platform`. */
   readonly tls: TlsSwitch
-  readonly logger: Logger
-  readonly directory: string
   readonly audit: Audit
   readonly schemas: Schemas
-  /** Proxies of the first entry. */
-  readonly proxies: readonly string[]
-  /** Address of a Prometheus server with the history for charts; null if the console keeps it. */
-  readonly prometheus: string | null
 }
 
 interface Entry {
@@ -44,8 +34,12 @@ interface Entry {
   close(): Promise<void>
 }
 
-/** The entries of the configuration, and those that administrators have added. */
-export class KnownSources implements Sources {
+/**
+ * Everything that the console can show: name servers with the clusters that they know. Names of
+ * entries are the addresses, as `host:port;host:port`. It has the entries of the configuration, and
+ * those that administrators have added.
+ */
+export class Sources {
   readonly #options: SourcesOptions
   readonly #file: JsonFile<string[]>
   readonly #entries = new Map<string, Entry>()
@@ -67,8 +61,8 @@ export class KnownSources implements Sources {
     )
   }
 
-  static async open(options: SourcesOptions): Promise<KnownSources> {
-    const sources = new KnownSources(options)
+  static async open(options: SourcesOptions): Promise<Sources> {
+    const sources = new Sources(options)
     const kept = (await sources.#file.read()) ?? []
     const configured = options.nameServers.map(nameOf)
     sources.#first = configured[0]!
@@ -80,6 +74,7 @@ export class KnownSources implements Sources {
     return sources
   }
 
+  /** Resolves to why a request has failed, from its error or a text of `unhealthy`. */
   async explain(error: unknown): Promise<Failure> {
     // RocketMQ's remarks end with a link to its FAQ.
     const text = reasonOf(error).split('\n')[0]!
@@ -94,18 +89,21 @@ export class KnownSources implements Sources {
     return [...this.#entries.keys()]
   }
 
-  find(name: string): ClusterSource | null {
+  find(name: string): SharedSource | null {
     return this.#entries.get(name)?.source ?? null
   }
 
-  get default(): ClusterSource {
+  /** The entry that viewers see by default. */
+  get default(): SharedSource {
     return this.#entries.get(this.#first)!.source
   }
 
+  /** Rejects with TextError if there are too many. */
   add(nameServers: string): Promise<void> {
     return this.#changes.run(() => this.#add(nameOf(nameServers)))
   }
 
+  /** Rejects with TextError for an entry of the configuration. */
   remove(name: string): Promise<void> {
     return this.#changes.run(() => this.#remove(name))
   }
@@ -130,19 +128,23 @@ export class KnownSources implements Sources {
     if (entry.history !== null) await this.#options.platform.disk.remove(entry.history)
   }
 
+  /** Whether an administrator has added the entry. */
   isAdded(name: string): boolean {
     return this.#added.has(name)
   }
 
+  /** Makes an entry the default until the console restarts. */
   prefer(name: string): void {
     if (!this.#entries.has(name)) throw new NotFoundError('No name servers {0}', [name])
     this.#first = name
   }
 
+  /** Whether connections to name servers and brokers are encrypted. */
   get usesTls(): boolean {
     return this.#options.tls.isOn
   }
 
+  /** Reconnects with or without TLS. The choice lasts until the console restarts. */
   async useTls(usesTls: boolean): Promise<void> {
     this.#options.tls.isOn = usesTls
     this.#failures.clear()
@@ -154,7 +156,7 @@ export class KnownSources implements Sources {
   }
 
   async #open(name: string): Promise<Entry> {
-    const { platform, logger, directory, audit, schemas, prometheus } = this.#options
+    const { platform, logger, directory, audit, schemas, prometheus, proxies = [] } = this.#options
     const isFirst = name === this.#first
     const client = { ...this.#options.client, nameServers: name, platform, logger }
     const configured = {
@@ -162,9 +164,9 @@ export class KnownSources implements Sources {
       audit,
       schemas,
       sources: this,
-      proxies: isFirst ? this.#options.proxies : []
+      proxies: isFirst ? proxies : []
     }
-    if (prometheus !== null) {
+    if (prometheus !== undefined) {
       const clusters = async (): Promise<Iterable<string>> =>
         (await source.clusters()).clusters.keys()
       const source: ClusterSource = new ClusterSource(client, {

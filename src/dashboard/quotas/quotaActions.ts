@@ -1,15 +1,7 @@
 import { z } from 'zod'
 import { parseLimit, quotaCommands } from '../../admin/index.ts'
 import type { QuotaKind, QuotaLimits } from '../../client/index.ts'
-import {
-  action,
-  commandLine,
-  isIn,
-  labelled,
-  locationField,
-  locationOptions,
-  locations
-} from '../action.ts'
+import { action, commandLine, isIn, labelled, locationField, locationOptions } from '../action.ts'
 import { NotFoundError } from '../errors.ts'
 import type { ClusterSource } from '../source.ts'
 import { KINDS, QUOTA_TITLES } from './quotas.ts'
@@ -74,7 +66,6 @@ const changeQuotas = action({
       ReturnType<typeof limitField>
     >)
   }),
-  choices: async source => ({ place: await locations(source) }),
   present: async (source, query) => {
     if (query.of('place') === '') return {}
     const [own = {}] = await ownLimits(source, query.of('place'), query.of('user'))

@@ -52,9 +52,8 @@ export const deleteSchema = action({
   fields: z.object({ topic }),
   isComplete: true,
   effect: ({ topic }, { source, translate }) => {
-    if (source.schemas.of(topic) === null)
-      return Promise.reject(new NotFoundError('{0} has no schema', [topic]))
-    return Promise.resolve([translate('The console shows the messages of {0} as they are.', topic)])
+    if (source.schemas.of(topic) === null) throw new NotFoundError('{0} has no schema', [topic])
+    return [translate('The console shows the messages of {0} as they are.', topic)]
   },
   change: ({ topic }, { schemas }) => schemas.set(topic, null),
   next: topicPath

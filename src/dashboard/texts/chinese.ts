@@ -92,7 +92,6 @@ export const CHINESE = {
   voter: 'Voter',
   Address: '地址',
   Addresses: '地址',
-  'Broker id': 'Broker ID',
   'Entries behind': '落后条目',
   'Delivery p99, ms': '投递 p99（毫秒）',
   Busy: '繁忙度',

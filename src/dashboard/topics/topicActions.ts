@@ -4,6 +4,7 @@ import { compareText } from '../../client/index.ts'
 import {
   gapsOf,
   MESSAGE_TYPE_NAMES,
+  type TopicConfig,
   TopicPerm,
   TopicSysFlag,
   TYPE_ATTRIBUTE
@@ -15,11 +16,11 @@ import {
   countField,
   labelled,
   locationField,
-  nameField
+  nameField,
+  type Scope
 } from '../action.ts'
 import { settingsActions } from '../settings.ts'
-import type { Translate } from '../texts/texts.ts'
-import { type LocatedTopic, routeOf, topicConfigs, topicPath } from './topics.ts'
+import { routeOf, topicConfigs, topicPath } from './topics.ts'
 
 const QUEUES_MAX = 4_096
 const ACCESS = { 'read and write': 6, 'read only': 4, 'write only': 2, 'no access': 0 } as const
@@ -52,7 +53,7 @@ const topicFields = z.object({
 })
 type Settings = Omit<z.output<typeof topicFields>, 'topic' | 'place'>
 
-const [createTopic, changeTopic] = settingsActions<Settings, LocatedTopic>({
+const [createTopic, changeTopic] = settingsActions<Settings, TopicConfig>({
   field: 'topic',
   fields: topicFields,
   create: { name: 'createTopic', title: 'Create topic' },
@@ -111,18 +112,14 @@ const deleteTopic = action({
   effect: async ({ topic }, { source, translate }) => {
     await routeOf(source, topic)
     let messages = 0
-    const groups = new Set<string>()
-    const located = await topicConfigs(source, topic)
-    for (const { address } of located) {
+    for (const { address } of await topicConfigs(source, topic)) {
       const { offsetTable } = await source.admin.topics.stats(address, topic)
       for (const [, range] of offsetTable)
         messages += gapsOf(range).count(range.minOffset, range.maxOffset)
-      for (const group of await source.admin.topics.consumerGroups(address, topic))
-        groups.add(group)
     }
     return [
       translate('Deletes the topic {0} with {1} messages. This cannot be undone.', topic, messages),
-      ...readers(translate, groups)
+      await readersText(topic, { source, translate })
     ]
   },
   commands: async ({ topic }, source) => {
@@ -149,13 +146,9 @@ const sendMessage = action({
   }),
   effect: async ({ topic, body }, { source, translate }) => {
     await routeOf(source, topic)
-    const groups = new Set<string>()
-    for (const { address } of await topicConfigs(source, topic))
-      for (const group of await source.admin.topics.consumerGroups(address, topic))
-        groups.add(group)
     return [
       translate('Sends a message of {0} bytes to the topic {1}.', Buffer.byteLength(body), topic),
-      ...readers(translate, groups)
+      await readersText(topic, { source, translate })
     ]
   },
   commands: async ({ topic, tag, key, body, trace }) => [
@@ -173,8 +166,11 @@ const sendMessage = action({
 export const TOPIC_ACTIONS: readonly Action[] = [createTopic, changeTopic, deleteTopic, sendMessage]
 
 /** Names the groups that read a topic. */
-function readers(translate: Translate, groups: ReadonlySet<string>): string[] {
-  if (groups.size === 0) return [translate('No consumer group reads it.')]
+async function readersText(topic: string, { source, translate }: Scope): Promise<string> {
+  const groups = new Set<string>()
+  for (const { address } of await topicConfigs(source, topic))
+    for (const group of await source.admin.topics.consumerGroups(address, topic)) groups.add(group)
+  if (groups.size === 0) return translate('No consumer group reads it.')
   const names = [...groups].sort(compareText).slice(0, 10).join(', ')
-  return [translate('Consumer groups that read it: {0} ({1}).', groups.size, names)]
+  return translate('Consumer groups that read it: {0} ({1}).', groups.size, names)
 }

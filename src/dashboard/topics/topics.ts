@@ -5,7 +5,7 @@ import { NotFoundError } from '../errors.ts'
 import { lagsAt } from '../groups/lags.ts'
 import type { PageQuery } from '../page.ts'
 import { schema } from '../schemas/schemas.ts'
-import type { ClusterSource } from '../source.ts'
+import type { ClusterSource, Located } from '../source.ts'
 import { isUserTopic, kindOf, ownTopics, TOPIC_KINDS } from './kinds.ts'
 import { figuresOf, topicFigures } from './topicList.ts'
 
@@ -105,17 +105,12 @@ function locationsOf({ brokers, queues }: TopicRoute): Topic['places'] {
   })
 }
 
-export interface LocatedTopic {
-  readonly cluster: string
-  readonly broker: string
-  /** `host:port` of the leader, or of any member while there is none. */
-  readonly address: string
-  readonly config: TopicConfig
-}
-
 /** Returns a topic's settings at each broker group that has it. */
-export async function topicConfigs(source: ClusterSource, topic: string): Promise<LocatedTopic[]> {
-  const found: LocatedTopic[] = []
+export async function topicConfigs(
+  source: ClusterSource,
+  topic: string
+): Promise<Located<TopicConfig>[]> {
+  const found: Located<TopicConfig>[] = []
   for (const { cluster, broker, address } of await source.locations()) {
     const config = (await source.topics(address)).get(topic)
     if (config !== undefined) found.push({ cluster, broker, address, config })

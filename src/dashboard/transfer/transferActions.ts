@@ -10,7 +10,6 @@ import {
   labelled,
   locationField,
   locationOptions,
-  locations,
   Secret
 } from '../action.ts'
 import type { Text, Translate } from '../texts/texts.ts'
@@ -21,8 +20,6 @@ const FILE_MAX = 16 * 1024 * 1024
 const LIST_MAX = 1_000
 /** Maximum number of names per kind that the confirmation lists. */
 const NAMED_MAX = 10
-
-const NOTHING: Content = { topics: [], groups: [], users: [], acls: [] }
 
 function contentIn(text: string): Content | null {
   try {
@@ -45,21 +42,15 @@ export const importFile = action({
       'File'
     ).meta({ input: 'file' })
   }),
-  choices: async source => ({ place: await locations(source) }),
   effect: async ({ place, file }, { source, translate }) => {
-    const [input, present] = [contentIn(file) ?? NOTHING, await contentOf(source, place)]
-    const { topics, groups, users, acls } = input
-    const names = (content: Content): [string[], string[], string[]] => [
-      content.topics.map(({ topicName }) => topicName),
-      content.groups.map(({ groupName }) => groupName),
-      content.users.map(({ username }) => username)
-    ]
-    const [knownTopics, knownGroups, knownUsers] = names(present)
-    const without = users.filter(user => !user.password && !knownUsers.includes(user.username))
+    const { topics, groups, users, acls } = readFile(file)
+    const present = await contentOf(source, place)
+    const known = new Set(present.users.map(({ username }) => username))
+    const without = users.filter(user => !user.password && !known.has(user.username))
     return [
-      ...counted(translate, 'Topics', names({ ...NOTHING, topics })[0], knownTopics),
-      ...counted(translate, 'Consumer groups', names({ ...NOTHING, groups })[1], knownGroups),
-      ...counted(translate, 'Users', names({ ...NOTHING, users })[2], knownUsers),
+      ...counted(translate, 'Topics', topics, present.topics, each => each.topicName),
+      ...counted(translate, 'Consumer groups', groups, present.groups, each => each.groupName),
+      ...counted(translate, 'Users', users, present.users, each => each.username),
       ...(acls.length === 0 ? [] : [translate('Policies of {0} users are added.', acls.length)]),
       ...(without.length === 0
         ? []
@@ -67,7 +58,7 @@ export const importFile = action({
     ]
   },
   commands: async ({ place, file }, source) => {
-    const { topics, groups, users, acls } = contentIn(file) ?? NOTHING
+    const { topics, groups, users, acls } = readFile(file)
     const at = await locationOptions(source, place)
     const known = new Set((await contentOf(source, place)).users.map(({ username }) => username))
     const lines: CommandLine[] = []
@@ -130,22 +121,23 @@ function topicList(topics: readonly TopicConfig[]): string {
 }
 
 /** Describes how many objects are created and how many are changed, listing some names. */
-function counted(
+function counted<T>(
   translate: Translate,
   kind: Text,
-  names: readonly string[],
-  present: readonly string[]
+  objects: readonly T[],
+  present: readonly T[],
+  nameOf: (object: T) => string
 ): string[] {
-  if (names.length === 0) return []
-  const known = new Set(present)
-  const fresh = names.filter(name => !known.has(name))
+  if (objects.length === 0) return []
+  const known = new Set(present.map(nameOf))
+  const fresh = objects.map(nameOf).filter(name => !known.has(name))
   const list = fresh.length === 0 ? '' : `: ${fresh.slice(0, NAMED_MAX).join(', ')}`
   return [
     translate(
       '{0}: creates {1}, overwrites {2}',
       translate(kind),
       fresh.length,
-      names.length - fresh.length
+      objects.length - fresh.length
     ) + list
   ]
 }
