@@ -18,12 +18,17 @@ import {
   zonedTimeText
 } from '../../admin/index.ts'
 import type { LiveConfig, Settings } from '../../broker/index.ts'
-import { Admin } from '../../client/index.ts'
+import { Admin, anyAddress } from '../../client/index.ts'
 import { keepingOwner, reasonOf } from '../../platform/index.ts'
 import { hostText, ResponseCode } from '../../protocol/index.ts'
 import type { BackupOptions, BackupSource, BackupTarget } from '../../store/index.ts'
-import { readEnvironment } from '../startup/environment.ts'
-import { assertConfirmed, loadStore, startText, stderrLogger } from './storeAccess.ts'
+import {
+  assertConfirmed,
+  loadStore,
+  readBrokerConfig,
+  startText,
+  stderrLogger
+} from './storeAccess.ts'
 
 const DAY_MS = 86_400_000
 const MIB = 1024 * 1024
@@ -112,13 +117,9 @@ export const backup = command({
 })
 
 /** Returns the leader of each group, or else a follower, which has all committed entries. */
-async function sourcesOf(
-  context: CommandContext,
-  { brokerAddr, clusterName }: Target
-): Promise<string[]> {
-  if (brokerAddr !== null) return [brokerAddr]
-  const groups = await context.groups(clusterName)
-  return groups.map(({ addresses }) => addresses.get(Math.min(...addresses.keys()))!)
+async function sourcesOf(context: CommandContext, target: Target): Promise<string[]> {
+  if (target.brokerAddr !== null) return [target.brokerAddr]
+  return (await context.groups(target.clusterName)).map(group => anyAddress(group)!)
 }
 
 async function backUp(
@@ -187,8 +188,7 @@ export const restore = command({
   async *run(context, options) {
     const { platform } = context
     const { directory: location, configFile, time, ifNeeded } = options
-    const { openBrokerConfig } = await import('../startup/brokerConfig.ts')
-    const config = await openBrokerConfig(configFile, undefined, readEnvironment(), platform)
+    const config = await readBrokerConfig(context, configFile)
     const { settings } = config
     const { selfId, peers, raftGroup, rootDirectory: directory } = settings
     const self = peers.find(({ id }) => id === selfId)!

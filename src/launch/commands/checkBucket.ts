@@ -2,7 +2,7 @@
 
 import { type CommandContext, CommandError, command, oneOf, value } from '../../admin/index.ts'
 import type { S3Options } from '../../tiered/index.ts'
-import { readEnvironment } from '../startup/environment.ts'
+import { readBrokerConfig } from './storeAccess.ts'
 
 const RETRIES = 3
 
@@ -38,14 +38,14 @@ export const checkBucket = command({
 })
 
 async function optionsOf(
-  { platform }: CommandContext,
+  context: CommandContext,
   file: string | null,
   directory: string | null
 ): Promise<Omit<S3Options, 'variables'> & { folder: string }> {
-  if (file === null) return { clock: platform.clock, location: directory!, folder: 'probes' }
-  const { openBrokerConfig } = await import('../startup/brokerConfig.ts')
+  const { clock } = context.platform
+  if (file === null) return { clock, location: directory!, folder: 'probes' }
   const { bucketOptions } = await import('../../tiered/index.ts')
-  const config = await openBrokerConfig(file, undefined, readEnvironment(), platform)
+  const config = await readBrokerConfig(context, file)
   if (config.settings.tiered === null) throw new CommandError(`${file} has no objectStoreBucket`)
-  return { ...bucketOptions(config, platform.clock), folder: `${config.settings.raftGroup}/probes` }
+  return { ...bucketOptions(config, clock), folder: `${config.settings.raftGroup}/probes` }
 }

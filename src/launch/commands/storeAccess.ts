@@ -1,7 +1,9 @@
 /** Code shared by all store and backup commands. */
 
 import { type CommandContext, CommandError } from '../../admin/index.ts'
+import type { LiveConfig } from '../../broker/index.ts'
 import { keepFilesPrivate, type Logger, silentLogger } from '../../platform/index.ts'
+import { readEnvironment } from '../startup/environment.ts'
 
 /** Loaded on demand, because it takes longer to load than the rest of mqadmin. */
 export function loadStore(): Promise<typeof import('../../store/index.ts')> {
@@ -27,4 +29,13 @@ export function assertConfirmed({ confirm }: { confirm: boolean }): void {
 /** Returns the advice for a broker with a new store. */
 export function startText(isMember: boolean): string {
   return `Start this broker${isMember ? ', then add the others with empty stores: mqadmin raftAddMember' : ''}.\n`
+}
+
+/** Reads the configuration file of a stopped broker. */
+export async function readBrokerConfig(
+  { platform }: CommandContext,
+  file: string
+): Promise<LiveConfig> {
+  const { openBrokerConfig } = await import('../startup/brokerConfig.ts')
+  return openBrokerConfig(file, undefined, readEnvironment(), platform)
 }

@@ -13,7 +13,6 @@ import {
 import type { ImportPart } from '../../migration/index.ts'
 import { keepingOwner, silentLogger } from '../../platform/index.ts'
 import type { CheckPart } from '../../store/index.ts'
-import { readEnvironment } from '../startup/environment.ts'
 import { backup, restore } from './backupCommands.ts'
 import { checkBucket } from './checkBucket.ts'
 import { migrateCommand } from './migrateCommand.ts'
@@ -22,6 +21,7 @@ import {
   assertConfirmed,
   loadMigration,
   loadStore,
+  readBrokerConfig,
   startText,
   stderrLogger
 } from './storeAccess.ts'
@@ -148,14 +148,7 @@ export const importStoreCommand = command({
   async *run(context, options) {
     const { platform } = context
     const { source: root, configFile } = options
-    const { openBrokerConfig } = await import('../startup/brokerConfig.ts')
-    const environment = readEnvironment()
-    const { settings, values } = await openBrokerConfig(
-      configFile,
-      undefined,
-      environment,
-      platform
-    )
+    const { settings, values } = await readBrokerConfig(context, configFile)
     const { selfId, peers, segmentBytes, rootDirectory: directory } = settings
     const self = peers.find(({ id }) => id === selfId)!
     const source = {

@@ -1,6 +1,6 @@
 import { Admin, ClientError } from '../../client/index.ts'
 import type { Member } from './layout.ts'
-import type { FastTrySession } from './session.ts'
+import { clientOptionsOf, type FastTrySession } from './session.ts'
 
 const LEADER_BROKER_ID = 0
 const CALL_TIMEOUT_MS = 2000
@@ -21,13 +21,7 @@ export interface ClusterView {
  * not respond.
  */
 export async function waitsToBeAdded(session: FastTrySession, member: Member): Promise<boolean> {
-  const { layout, platform, credentials } = session
-  const admin = new Admin({
-    nameServers: layout.namesrvAddress,
-    platform,
-    callTimeoutMs: CALL_TIMEOUT_MS,
-    ...credentials
-  })
+  const admin = new Admin({ ...clientOptionsOf(session), callTimeoutMs: CALL_TIMEOUT_MS })
   try {
     const { membership } = await admin.brokers.raftStatus(`127.0.0.1:${member.port}`)
     return membership === 'waiting' || membership === 'removed'

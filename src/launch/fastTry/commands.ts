@@ -139,27 +139,18 @@ async function startTieredStorage(session: FastTrySession): Promise<void> {
 
 /** Records which configuration files the cluster was created from, for later commands. */
 async function rememberConf({ layout, platform }: FastTrySession): Promise<void> {
-  try {
-    await saveChoices(layout, platform.disk)
-  } catch (error) {
-    throw explainPermissionError(error, layout.stateDirectory)
-  }
+  await saveChoices(layout, platform.disk).catch(explainPermissionError(layout))
 }
 
 async function startMember(session: FastTrySession, member: Member): Promise<void> {
-  const { processes, print } = session
+  const { layout, processes, print } = session
   const pid = await processes.pid(member)
   if (pid !== null) {
     print(`${member.name} is already running (process ${pid}, port ${member.port}).`)
     return
   }
-  try {
-    await processes.start(member)
-  } catch (error) {
-    throw explainPermissionError(error, session.layout.stateDirectory)
-  }
+  await processes.start(member).catch(explainPermissionError(layout))
   print(`${member.name} is up on port ${member.port} (process ${await processes.pid(member)}).`)
-  const { layout } = session
   if (!layout.spares.includes(member) || !(await waitsToBeAdded(session, member))) return
   print(`${member.name} is not a member of the group yet. Add it:`)
   print(
@@ -167,14 +158,16 @@ async function startMember(session: FastTrySession, member: Member): Promise<voi
   )
 }
 
-function explainPermissionError(error: unknown, directory: string): unknown {
-  const { code } = error as NodeJS.ErrnoException
-  if (code !== 'EACCES' && code !== 'EPERM' && code !== 'EROFS') return error
-  return new Error(
-    `No permission to write to ${directory}. Another user may have run a cluster there: ` +
-      'PORT_OFFSET=1000 scripts/fast-try.sh uses a separate directory.',
-    { cause: error }
-  )
+function explainPermissionError({ stateDirectory }: Layout): (error: unknown) => never {
+  return error => {
+    const { code } = error as NodeJS.ErrnoException
+    if (code !== 'EACCES' && code !== 'EPERM' && code !== 'EROFS') throw error
+    throw new Error(
+      `No permission to write to ${stateDirectory}. Another user may have run a cluster there: ` +
+        'PORT_OFFSET=1000 scripts/fast-try.sh uses a separate directory.',
+      { cause: error }
+    )
+  }
 }
 
 async function waitForLeader(session: FastTrySession): Promise<{ leader: Member }> {
@@ -290,11 +283,7 @@ async function clean(session: FastTrySession): Promise<void> {
   for (const member of members(layout)) {
     if (await processes.kill(member)) print(`${member.name} was killed.`)
   }
-  try {
-    await platform.disk.remove(layout.stateDirectory)
-  } catch (error) {
-    throw explainPermissionError(error, layout.stateDirectory)
-  }
+  await platform.disk.remove(layout.stateDirectory).catch(explainPermissionError(layout))
   print(`Removed ${layout.stateDirectory}.`)
 }
 

@@ -64,7 +64,7 @@ export interface Member {
    * Part of the line that it prints when it serves. Its port alone proves nothing if it first opens
    * and closes the port to check that it is free.
    */
-  startupText?: string
+  startupText: string | undefined
   logDirectory: string
   outputFile: string
   pidFile: string
@@ -117,14 +117,42 @@ export async function readLayout(
     `${sample.replace(/^brokerIP1=.*\n/m, '')}brokerIP1=${host}\n${bound}`
   const namesrvPort = NAMESRV_PORT + portOffset
   const namesrvAddress = `127.0.0.1:${namesrvPort}`
+  const copy = (name: string, sampleText: string): ConfigCopy => ({
+    file: join(stateDirectory, 'conf', name),
+    sampleText
+  })
+  /** The first of `ports` is the one for clients. `startupText`: see `Member`. */
   const member = (
-    name: Member['name']
-  ): Pick<Member, 'logDirectory' | 'outputFile' | 'pidFile'> => ({
+    name: string,
+    ports: number[],
+    config: ConfigCopy,
+    command: string[],
+    startupText?: string
+  ): Member => ({
+    name,
+    port: ports[0]!,
+    ports,
+    config,
+    command,
+    startupText,
     logDirectory: join(stateDirectory, 'logs', name),
     outputFile: join(stateDirectory, 'logs', `${name}.out`),
     pidFile: join(stateDirectory, 'run', `${name}.pid`)
   })
-  const objectStoreMember = { ...objectStore(stateDirectory, portOffset), ...member('s3') }
+  const brokerMember = (name: string, ports: number[], config: ConfigCopy): Member =>
+    member(
+      name,
+      ports,
+      config,
+      ['mqbroker', '-c', config.file, '-n', namesrvAddress],
+      'boot success'
+    )
+  const gateway = (name: string, ports: number[], sampleText: string): Member => {
+    const config = copy(`${name}.conf`, sampleText)
+    const command = [`mq${name}`, '-c', config.file, '-n', namesrvAddress]
+    return member(name, ports, config, command, 'gateway is up')
+  }
+  const objectStoreMember = member('s3', ...objectStore(stateDirectory, portOffset))
   const hasTieredStorage =
     enablesTieredStorage || (await disk.exists(objectStoreMember.config.file))
   const broker = async (id: string): Promise<Member> => {
@@ -133,44 +161,21 @@ export async function readLayout(
       throw new Error(`${sample} is missing. It describes the cluster: restore it.`)
     }
     const sampleText = (await disk.readFile(sample)).toString('latin1')
-    const config: ConfigCopy = {
-      file: join(stateDirectory, 'conf', `broker-${id}.conf`),
-      sampleText: advertised(
-        portOffset === 0 ? sampleText : withPortOffset(sampleText, portOffset, stateDirectory)
-      )
-    }
+    const moved =
+      portOffset === 0 ? sampleText : withPortOffset(sampleText, portOffset, stateDirectory)
+    const config = copy(`broker-${id}.conf`, advertised(moved))
     if (hasTieredStorage) config.sampleText += tieredStorageLines(objectStoreMember.port)
-    const { port, raftPort } = portsOf(await effectiveText(config, disk), config.file)
-    return {
-      name: id,
-      port,
-      ports: [port, raftPort],
-      config,
-      command: ['mqbroker', '-c', config.file, '-n', namesrvAddress],
-      startupText: 'boot success',
-      ...member(id)
-    }
+    return brokerMember(id, portsOf(await effectiveText(config, disk), config.file), config)
   }
   const masterOrSlave = async (name: string, at: number): Promise<Member> => {
     const file = `${name}.properties`
     const sample = (await disk.readFile(join(root, 'conf', conf, file))).toString('latin1')
     const listenPort = FIRST_PORT + at * PORT_STRIDE + portOffset
     const own = `listenPort=${listenPort}\nbrokerIP2=${LOOPBACK}\nstorePathRootDir=${join(stateDirectory, name)}\n`
-    const config = {
-      file: join(stateDirectory, 'conf', file),
-      sampleText: advertised(sample + own)
-    }
+    const config = copy(file, advertised(sample + own))
     const { entries } = parsePropertiesFile(await effectiveText(config, disk))
     const port = Number(entries.get('listenPort'))
-    return {
-      name,
-      port,
-      ports: [port, port + 1],
-      config,
-      command: ['mqbroker', '-c', config.file, '-n', namesrvAddress],
-      startupText: 'boot success',
-      ...member(name)
-    }
+    return brokerMember(name, [port, port + 1], config)
   }
   const isRaft = conf === RAFT_CONF
   /** Returns the sorted first capture group of each file name in the folder that matches `form`. */
@@ -188,77 +193,27 @@ export async function readLayout(
         : (await filesLike(/^(.+)\.properties$/)).map(masterOrSlave)
   )
   const spares = isRaft ? await Promise.all(SPARE_IDS.map(broker)) : []
-  const namesrvConfig: ConfigCopy = {
-    file: join(stateDirectory, 'conf', 'namesrv.conf'),
-    sampleText: `${bound}listenPort=${namesrvPort}\nkvConfigPath=${stateDirectory}/namesrv/kvConfig.json\n`
-  }
-  const namesrv: Member = {
-    name: 'namesrv',
-    port: namesrvPort,
-    ports: [namesrvPort],
-    config: namesrvConfig,
-    command: ['mqnamesrv', '-c', namesrvConfig.file],
-    ...member('namesrv')
-  }
+  const namesrvConfig = copy(
+    'namesrv.conf',
+    `${bound}listenPort=${namesrvPort}\nkvConfigPath=${stateDirectory}/namesrv/kvConfig.json\n`
+  )
+  const namesrvCommand = ['mqnamesrv', '-c', namesrvConfig.file]
   const proxyPort = PROXY_PORT + portOffset
   const remotingPort = PROXY_REMOTING_PORT + portOffset
-  const proxyConfig: ConfigCopy = {
-    file: join(stateDirectory, 'conf', 'rmq-proxy.json'),
-    sampleText: `{ "bindAddress": "${bindAddress}", "grpcServerPort": ${proxyPort}, "remotingListenPort": ${remotingPort} }\n`
-  }
-  const proxy: Member = {
-    name: 'proxy',
-    port: proxyPort,
-    // It still starts without the remoting port, but serves fewer clients.
-    ports: [proxyPort],
-    config: proxyConfig,
-    command: ['mqproxy', '-pc', proxyConfig.file, '-n', namesrvAddress],
-    startupText: 'startup successfully',
-    ...member('proxy')
-  }
-  const mqttPorts = Object.entries(MQTT_PORTS).map(
-    ([key, port]) => [key, port + portOffset] as const
+  const proxyConfig = copy(
+    'rmq-proxy.json',
+    `{ "bindAddress": "${bindAddress}", "grpcServerPort": ${proxyPort}, "remotingListenPort": ${remotingPort} }\n`
   )
-  const mqttConfig: ConfigCopy = {
-    file: join(stateDirectory, 'conf', 'mqtt.conf'),
-    sampleText: [...mqttPorts.map(([key, port]) => `${key}=${port}`), MQTT_SUITE, bound].join('\n')
-  }
-  const mqtt: Member = {
-    name: 'mqtt',
-    port: MQTT_PORTS.mqttPort + portOffset,
-    ports: mqttPorts.map(([, port]) => port),
-    config: mqttConfig,
-    command: ['mqmqtt', '-c', mqttConfig.file, '-n', namesrvAddress],
-    startupText: 'gateway is up',
-    ...member('mqtt')
-  }
+  const proxyCommand = ['mqproxy', '-pc', proxyConfig.file, '-n', namesrvAddress]
+  const mqttPorts = Object.values(MQTT_PORTS).map(port => port + portOffset)
+  const mqttLines = Object.keys(MQTT_PORTS).map((key, at) => `${key}=${mqttPorts[at]}`)
   const amqpPort = AMQP_PORT + portOffset
-  const amqpConfig: ConfigCopy = {
-    file: join(stateDirectory, 'conf', 'amqp.conf'),
-    sampleText: `${bound}amqpPort=${amqpPort}\n`
-  }
-  const amqp: Member = {
-    name: 'amqp',
-    port: amqpPort,
-    ports: [amqpPort],
-    config: amqpConfig,
-    command: ['mqamqp', '-c', amqpConfig.file, '-n', namesrvAddress],
-    startupText: 'gateway is up',
-    ...member('amqp')
-  }
   const dashboardPort = DASHBOARD_PORT + portOffset
-  const dashboardConfig: ConfigCopy = {
-    file: join(stateDirectory, 'conf', 'dashboard.properties'),
-    sampleText: `server.port=${dashboardPort}\nrocketmq.config.namesrvAddr=${namesrvAddress}\nrocketmq.config.dataPath=${join(stateDirectory, 'console')}\n`
-  }
-  const dashboard: Member = {
-    name: 'dashboard',
-    port: dashboardPort,
-    ports: [dashboardPort],
-    config: dashboardConfig,
-    command: ['mqdashboard', '-c', dashboardConfig.file],
-    ...member('dashboard')
-  }
+  const dashboardConfig = copy(
+    'dashboard.properties',
+    `server.port=${dashboardPort}\nrocketmq.config.namesrvAddr=${namesrvAddress}\nrocketmq.config.dataPath=${join(stateDirectory, 'console')}\n`
+  )
+  const dashboardCommand = ['mqdashboard', '-c', dashboardConfig.file]
   const clusterName = isRaft ? 'RaftCluster' : 'DefaultCluster'
   return {
     conf,
@@ -266,13 +221,14 @@ export async function readLayout(
     stateDirectory,
     host,
     namesrvAddress,
-    namesrv,
+    namesrv: member('namesrv', [namesrvPort], namesrvConfig, namesrvCommand),
     brokers,
     spares,
-    proxy,
-    mqtt,
-    amqp,
-    dashboard,
+    // It still starts without the remoting port, but serves fewer clients.
+    proxy: member('proxy', [proxyPort], proxyConfig, proxyCommand, 'startup successfully'),
+    mqtt: gateway('mqtt', mqttPorts, [...mqttLines, MQTT_SUITE, bound].join('\n')),
+    amqp: gateway('amqp', [amqpPort], `${bound}amqpPort=${amqpPort}\n`),
+    dashboard: member('dashboard', [dashboardPort], dashboardConfig, dashboardCommand),
     objectStoreMember
   }
 }
@@ -280,18 +236,16 @@ export async function readLayout(
 function objectStore(
   stateDirectory: string,
   portOffset: number
-): Pick<Member, 'name' | 'port' | 'ports' | 'config' | 'command'> {
+): [ports: number[], config: ConfigCopy, command: string[]] {
   const port = OBJECT_STORE_PORT + portOffset
   const actions = ['Admin', 'Read', 'Write', 'List']
   const identities = [{ name: 'fast-try', credentials: [OBJECT_STORE_KEYS], actions }]
   const file = join(stateDirectory, 's3', 'keys.json')
-  return {
-    name: 's3',
-    port,
-    ports: Array.from({ length: 8 }, (_, at) => port + at),
-    config: { file, sampleText: `${JSON.stringify({ identities })}\n` },
-    command: ['../scripts/object-store.sh', 'seaweedfs', file, String(port)]
-  }
+  return [
+    Array.from({ length: 8 }, (_, at) => port + at),
+    { file, sampleText: `${JSON.stringify({ identities })}\n` },
+    ['../scripts/object-store.sh', 'seaweedfs', file, String(port)]
+  ]
 }
 
 function tieredStorageLines(port: number): string {
@@ -365,7 +319,7 @@ function withPortOffset(text: string, offset: number, stateDirectory: string): s
     .join('\n')
 }
 
-function portsOf(text: string, file: string): { port: number; raftPort: number } {
+function portsOf(text: string, file: string): [port: number, raftPort: number] {
   const { entries } = parsePropertiesFile(text)
   const id = entries.get('dLegerSelfId')
   const port = Number(entries.get('listenPort'))
@@ -374,5 +328,5 @@ function portsOf(text: string, file: string): { port: number; raftPort: number }
   if (!Number.isInteger(port) || !Number.isInteger(raftPort)) {
     throw new Error(`${file} must set listenPort, and dLegerPeers with an address for ${id}.`)
   }
-  return { port, raftPort }
+  return [port, raftPort]
 }

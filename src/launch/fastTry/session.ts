@@ -14,3 +14,8 @@ export interface FastTrySession {
   /** Runs an mqadmin command with its output on the terminal. Resolves to its exit status. */
   mqadmin: (...argv: string[]) => Promise<number>
 }
+
+/** Returns the options of a client of the cluster, with the account. */
+export function clientOptionsOf({ layout, platform, credentials }: FastTrySession) {
+  return { nameServers: layout.namesrvAddress, platform, ...credentials }
+}

@@ -1,7 +1,7 @@
 import { Admin, Producer } from '../../client/index.ts'
 import { pause } from '../../platform/index.ts'
 import type { Member } from './layout.ts'
-import type { FastTrySession } from './session.ts'
+import { clientOptionsOf, type FastTrySession } from './session.ts'
 
 const TOPIC = 'FastTryHistory'
 const GROUP = 'fast_try'
@@ -16,14 +16,9 @@ const POLL_MS = 500
  * from the bucket.
  */
 export async function readFromBucket(session: FastTrySession, leader: Member): Promise<void> {
-  const { layout, platform, credentials, print } = session
+  const { layout, platform, print } = session
   const { clock, random } = platform
-  const options = {
-    nameServers: layout.namesrvAddress,
-    platform,
-    producerGroup: GROUP,
-    ...credentials
-  }
+  const options = { ...clientOptionsOf(session), producerGroup: GROUP }
   const producer = new Producer(options)
   const admin = new Admin(options)
   const logOffset = async (which: 'Min' | 'Max'): Promise<number> => {

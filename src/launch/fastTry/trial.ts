@@ -1,6 +1,6 @@
 import { Admin, ClientError, Producer } from '../../client/index.ts'
 import { type Clock, pause } from '../../platform/index.ts'
-import type { FastTrySession } from './session.ts'
+import { clientOptionsOf, type FastTrySession } from './session.ts'
 
 const TOPIC = 'FastTry'
 const GROUP = 'fast_try'
@@ -11,13 +11,8 @@ const POLL_MS = 100
 
 /** Sends a few messages, reads them back from their queues, and prints them. */
 export async function exchangeMessages(session: FastTrySession): Promise<void> {
-  const { layout, platform, credentials, print } = session
-  const options = {
-    nameServers: layout.namesrvAddress,
-    platform,
-    producerGroup: GROUP,
-    ...credentials
-  }
+  const { platform, print } = session
+  const options = { ...clientOptionsOf(session), producerGroup: GROUP }
   const producer = new Producer(options)
   const admin = new Admin(options)
   try {

@@ -2,18 +2,14 @@
  * Removes broker groups in two upgrades: one drains a group, and the next deletes it. The hooks
  * before a release have no accounts or certificates, so they read the drain from an annotation.
  */
+
 import { runMqadmin } from '../../admin/index.ts'
 import type { RunningGroup } from './groups.ts'
 import { type Hook, waitFor } from './hook.ts'
+import type { Metadata } from './statefulSets.ts'
 
 /** Annotation of a group's StatefulSet: `none`, `begun` or `finished`. A new set lacks it. */
 const DRAIN = 'ledgermq/drain'
-
-interface Metadata {
-  readonly name: string
-  readonly labels?: Readonly<Record<string, string>>
-  readonly annotations?: Readonly<Record<string, string>>
-}
 
 /** Resolves to the release's objects that belong to broker groups. */
 async function listBrokers(

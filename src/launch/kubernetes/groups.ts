@@ -94,12 +94,7 @@ export async function ensureUser(
   else await auth.updateUser(at, user)
   if (policies === undefined) return
   const entries = policies.flatMap(({ resources, actions, decision = 'Allow', sourceIps = [] }) =>
-    resources.map(resource => ({
-      resource,
-      actions: [...actions],
-      decision,
-      sourceIps: [...sourceIps]
-    }))
+    resources.map(resource => ({ resource, actions, decision, sourceIps }))
   )
   const subject = `User:${username}`
   if (entries.length > 0) await auth.updateAcl(at, subject, { policies: [{ entries }] })

@@ -54,9 +54,9 @@ export interface DesiredUser {
   readonly super?: boolean
   readonly policies?: readonly {
     readonly resources: readonly string[]
-    readonly actions: readonly string[]
+    readonly actions: string[]
     readonly decision?: string
-    readonly sourceIps?: readonly string[]
+    readonly sourceIps?: string[]
   }[]
 }
 

@@ -17,7 +17,7 @@ const NOT_EXPANDABLE = /must support resize/
 /** Smallest group that keeps its majority while one member replicates to an empty volume. */
 const MIN_MEMBERS_TO_REPLACE = 3
 
-interface Metadata {
+export interface Metadata {
   readonly name: string
   readonly uid: string
   readonly generation?: number

@@ -100,12 +100,17 @@ function connectionsPerAddress(): number {
 
 function addressesIn(variable: string): string[] {
   const entries = process.env[variable]?.match(/[^\s,;]+/g) ?? []
-  try {
-    addressList(entries)
-  } catch (error) {
-    throw new Error(`${variable}: ${reasonOf(error)}`, { cause: error })
-  }
+  inSource(variable, () => addressList(entries))
   return entries
+}
+
+/** Returns what `parse` does. Its error is prefixed with the name of the file or variable. */
+export function inSource<T>(source: string, parse: () => T): T {
+  try {
+    return parse()
+  } catch (error) {
+    throw new Error(`${source}: ${reasonOf(error)}`, { cause: error })
+  }
 }
 
 /** Opens a server's logs, and makes them and its other files unreadable for other users. */

@@ -8,7 +8,7 @@ import {
   reasonOf
 } from '../../platform/index.ts'
 import { ResponseCode } from '../../protocol/index.ts'
-import { openLogging, readEnvironment, serverPlatform } from './environment.ts'
+import { inSource, openLogging, readEnvironment, serverPlatform } from './environment.ts'
 import { main, serve } from './lifetime.ts'
 import { manageMemory, withMemoryPart } from './memory.ts'
 import { programOptions } from './programOptions.ts'
@@ -67,7 +67,7 @@ export async function runGateway<Settings extends { namesrvAddr?: string | undef
     const defaultFile = join(environment.rocketmqHome, 'conf', program.file)
     const file = options.configFile ?? ((await disk.exists(defaultFile)) ? defaultFile : null)
     const text = file === null ? '' : String(await disk.readFile(file))
-    const { settings, ignored } = readSettings(program, text, file ?? '')
+    const { settings, ignored } = inSource(file ?? '', () => program.parse(text))
     const nameServers = options.namesrvAddr ?? settings.namesrvAddr ?? environment.namesrvAddress
     if (nameServers === undefined)
       throw new Error(
@@ -92,16 +92,4 @@ export async function runGateway<Settings extends { namesrvAddr?: string | undef
       }
     })
   }, START_FAILED)
-}
-
-function readSettings<Settings extends { namesrvAddr?: string | undefined }>(
-  { parse }: GatewayProgram<Settings>,
-  text: string,
-  file: string
-): ReturnType<GatewayProgram<Settings>['parse']> {
-  try {
-    return parse(text)
-  } catch (error) {
-    throw new Error(`${file}: ${reasonOf(error)}`, { cause: error })
-  }
 }

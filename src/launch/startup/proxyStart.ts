@@ -5,12 +5,11 @@ import {
   type Logger,
   type OwnPorts,
   type Platform,
-  reasonOf,
   type TlsSettings
 } from '../../platform/index.ts'
 import { ProxyServer, type ProxySettings, parseProxySettings } from '../../proxy/index.ts'
 import { withInternalAddresses } from '../../remoting/index.ts'
-import { tlsOfEnvironment } from './environment.ts'
+import { inSource, tlsOfEnvironment } from './environment.ts'
 import { assertPortsFree } from './settingOrigins.ts'
 
 export interface ProxyStart {
@@ -96,9 +95,5 @@ async function readSettings(
   const defaultPath = join(rocketmqHome, 'conf', 'rmq-proxy.json')
   const file = configFile ?? ((await disk.exists(defaultPath)) ? defaultPath : null)
   const text = file === null ? '{}' : String(await disk.readFile(file))
-  try {
-    return parseProxySettings(text)
-  } catch (error) {
-    throw new Error(`${file}: ${reasonOf(error)}`, { cause: error })
-  }
+  return inSource(String(file), () => parseProxySettings(text))
 }
