@@ -109,12 +109,6 @@ export const gatewayHomes: ToolStep = {
       const home = await findHome(context, subject, brokerName)
       if (home === null) continue
       const values = new GroupValues(context.admin.requester, home.brokerName, home.epoch)
-      const reason = 'it cannot follow a drain: upgrade it'
-      for (const [name, { isAlive, unread }] of space === SESSIONS_SPACE
-        ? await heartbeatsAt(values)
-        : [])
-        if (isAlive && unread === undefined)
-          pending.push({ kind: 'MQTT gateways', subject: name, count: 1, action: 'refuse', reason })
       const isHome = home.brokerName === brokerName || home.successor === brokerName
       if (!isHome && !(await isRecorded(context, subject, brokerName))) continue
       let count = 0
