@@ -70,7 +70,7 @@ export class ActionPages {
     const parsed = action.fields.safeParse(values, errorsIn(view))
     if (!parsed.success) {
       const problems = parsed.error.issues.map(
-        ({ path, message }) => `${labelOf(action, translate, String(path[0]))}: ${message}`
+        ({ path, message }) => `${labelOf(action.fields, translate, String(path[0]))}: ${message}`
       )
       return this.#form(values, problems)
     }

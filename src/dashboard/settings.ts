@@ -11,6 +11,7 @@ import { NotFoundError, TextError } from './errors.ts'
 import type { PageQuery } from './page.ts'
 import type { ClusterSource, Located } from './source.ts'
 import type { Text, Translate } from './texts/texts.ts'
+import { labelOf } from './views/form.ts'
 
 /**
  * Describes objects that have settings on each broker group: topics or consumer groups. `S` is the
@@ -24,7 +25,6 @@ export interface Kind<S extends object, Config> {
   readonly create: { readonly name: string; readonly title: Text }
   readonly change: { readonly name: string; readonly title: Text }
   readonly texts: { readonly known: Text; readonly unknown: Text }
-  readonly labels: Readonly<Record<keyof S, Text>>
   /** Returns the broker groups that have the object. */
   readonly find: (source: ClusterSource, name: string) => Promise<readonly Located<Config>[]>
   readonly settingsOf: (located: Located<Config>) => S
@@ -94,11 +94,11 @@ export function settingsActions<S extends object, Config>(
 
   function differences(located: Located<Config>, after: S, translate: Translate): string[] {
     const before = kind.settingsOf(located)
-    const changed = (Object.keys(kind.labels) as (keyof S)[])
-      .filter(name => after[name] !== undefined && before[name] !== after[name])
+    const changed = (Object.keys(fields.shape) as (keyof S & string)[])
+      .filter(name => name in before && after[name] !== undefined && before[name] !== after[name])
       .map(
         name =>
-          `${located.broker}: ${translate(kind.labels[name])} ${before[name]} → ${after[name]}`
+          `${located.broker}: ${labelOf(fields, translate, name)} ${before[name]} → ${after[name]}`
       )
     return [...changed, ...(kind.warnings?.(before, after, translate) ?? [])]
   }

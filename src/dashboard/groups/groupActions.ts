@@ -61,14 +61,6 @@ const [createGroup, changeGroup] = settingsActions<Settings, SubscriptionGroupCo
   create: { name: 'createGroup', title: 'Create group' },
   change: { name: 'changeGroup', title: 'Change group' },
   texts: { known: 'The consumer group {0} exists already', unknown: 'No consumer group {0}' },
-  labels: {
-    mayConsume: 'May consume',
-    mayBroadcast: 'May broadcast',
-    inOrder: 'In order',
-    retries: 'Retries',
-    retryQueues: 'Retry queues',
-    isProtected: 'Protected'
-  },
   find: groupConfigs,
   settingsOf: ({ config }) => settingsOf(config),
   created: (group, place, _, translate) =>

@@ -59,13 +59,6 @@ const [createTopic, changeTopic] = settingsActions<Settings, TopicConfig>({
   create: { name: 'createTopic', title: 'Create topic' },
   change: { name: 'changeTopic', title: 'Change topic' },
   texts: { known: 'The topic {0} exists already', unknown: 'No topic {0}' },
-  labels: {
-    writeQueues: 'Write queues',
-    readQueues: 'Read queues',
-    access: 'Access',
-    type: 'Message type',
-    ordered: 'Ordered'
-  },
   find: topicConfigs,
   settingsOf: ({ config }) => ({
     readQueues: config.readQueueNums,

@@ -24,8 +24,8 @@ interface Property {
   readonly input?: string
 }
 
-function propertiesOf(action: Action): [string, Property, boolean][] {
-  const schema = z.toJSONSchema(action.fields, { io: 'input' })
+function propertiesOf(fields: z.ZodObject): [string, Property, boolean][] {
+  const schema = z.toJSONSchema(fields, { io: 'input' })
   const required = new Set(schema.required)
   return Object.entries(schema.properties ?? {}).map(([name, property]) => [
     name,
@@ -37,7 +37,7 @@ function propertiesOf(action: Action): [string, Property, boolean][] {
 /** Converts what a browser sent to the types of the action's fields, which are then checked. */
 export function valuesOf(action: Action, sent: FormValues): Record<string, unknown> {
   const values: Record<string, unknown> = {}
-  for (const [name, { type }] of propertiesOf(action)) {
+  for (const [name, { type }] of propertiesOf(action.fields)) {
     // Browsers end each line of a text area with CR and LF.
     const text = sent.get(name)?.replaceAll('\r\n', '\n')
     // Browsers leave out a check box that is not checked.
@@ -63,8 +63,8 @@ export function actionForm(
   { values, choices, problems }: FormContent
 ): Html {
   const { translate, query } = view
-  const hasFile = propertiesOf(action).some(([, { input }]) => input === 'file')
-  const fields = propertiesOf(action).map(([name, property, isRequired]) => {
+  const hasFile = propertiesOf(action.fields).some(([, { input }]) => input === 'file')
+  const fields = propertiesOf(action.fields).map(([name, property, isRequired]) => {
     const value = values[name] ?? property.default ?? ''
     if (query.of(name) !== '' && query.of(name) === String(value))
       return html`<p><label>${label(translate, name, property)}</label><output>${String(value)}</output><input type="hidden" name="${name}" value="${String(value)}"></p>`
@@ -84,8 +84,8 @@ function label(translate: Translate, name: string, { title = name }: Property): 
 }
 
 /** Returns the label of an action's field. */
-export function labelOf(action: Action, translate: Translate, name: string): string {
-  const found = propertiesOf(action).find(([each]) => each === name)
+export function labelOf(fields: z.ZodObject, translate: Translate, name: string): string {
+  const found = propertiesOf(fields).find(([each]) => each === name)
   return label(translate, name, found?.[1] ?? {})
 }
 
