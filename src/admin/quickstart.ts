@@ -13,13 +13,12 @@ const PREFIX = 'org.apache.rocketmq.example.quickstart.'
 
 /**
  * Runs RocketMQ's quick start programs, by the class names passed to `tools.sh`. Resolves to the
- * exit status. `stop` ends the consumer. Without it the consumer runs until the process ends.
+ * exit status. The consumer runs until the process ends.
  */
 export async function runQuickstart(
   className: string,
   argv: readonly string[],
-  io: CommandIo,
-  stop = new Promise<void>(() => {})
+  io: CommandIo
 ): Promise<number> {
   const program = className.startsWith(PREFIX) ? className.slice(PREFIX.length) : className
   try {
@@ -31,7 +30,7 @@ export async function runQuickstart(
     if (addresses.trim() === '')
       throw new Error('set NAMESRV_ADDR to the host:port of a name server')
     const nameServers = [...parseNameServers(addresses)]
-    return await run(io, nameServers, stop)
+    return await run(io, nameServers)
   } catch (error) {
     io.stderr(`${program}: ${reasonOf(error)}\n`)
     return 1
@@ -67,7 +66,7 @@ async function produce(io: CommandIo, nameServers: string[]): Promise<number> {
   return failed === 0 ? 0 : 1
 }
 
-async function consume(io: CommandIo, nameServers: string[], stop: Promise<void>): Promise<number> {
+async function consume(io: CommandIo, nameServers: string[]): Promise<number> {
   let calls = 0
   const listener: MessageListener = messages => {
     // RocketMQ prints the name of one of its 20 threads.
@@ -86,8 +85,7 @@ async function consume(io: CommandIo, nameServers: string[], stop: Promise<void>
     consumer.subscribe(TOPIC)
     await consumer.start()
     io.stdout('Consumer Started.\n')
-    await stop
-    return 0
+    return await new Promise<never>(() => {})
   } finally {
     await consumer.close()
   }

@@ -1,3 +1,4 @@
+import { EventEmitter, on } from 'node:events'
 import { join } from 'node:path'
 import {
   Admin,
@@ -70,24 +71,11 @@ export type Emit<R> = (result: R) => void
 
 /** Yields what `work` emits, for work that runs concurrently or inside callbacks. */
 export async function* emitted<R>(work: (emit: Emit<R>) => Promise<unknown>): AsyncGenerator<R> {
-  const pending: R[] = []
-  let isRunning = true
-  let wake = (): void => {}
-  const done = work(result => {
-    pending.push(result)
-    wake()
-  })
-  void Promise.allSettled([done]).then(() => {
-    isRunning = false
-    wake()
-  })
-  while (isRunning || pending.length > 0) {
-    if (pending.length === 0)
-      await new Promise<void>(resolve => {
-        wake = resolve
-      })
-    yield* pending.splice(0)
-  }
+  const emitter = new EventEmitter()
+  const results = on(emitter, 'result', { close: ['end'] })
+  const done = work(result => emitter.emit('result', result))
+  void Promise.allSettled([done]).then(() => emitter.emit('end'))
+  for await (const [result] of results) yield result as R
   await done
 }
 

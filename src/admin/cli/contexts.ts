@@ -70,29 +70,28 @@ async function readContexts(io: CommandIo, path = pathOf(io)): Promise<Contexts>
   }
 }
 
-async function writeContexts(io: CommandIo, contexts: Contexts, path = pathOf(io)): Promise<void> {
+async function writeContexts(io: CommandIo, contexts: Contexts): Promise<void> {
+  const path = pathOf(io)
   const text = `${JSON.stringify(contexts, null, 2)}\n`
   await io.platform.disk.makeDirectory(dirname(path))
   await io.platform.disk.writeFileAtomic(path, Buffer.from(text), MODE)
 }
 
 /**
- * Saves and selects a context, with absolute paths and copies of its TLS files. `path` defaults to
- * the user's file; another one can be handed to a colleague, for `--context PATH`.
+ * Saves and selects a context, with absolute paths and copies of its TLS files.
  * @throws Error if the name is invalid, or a TLS file cannot be read or used; nothing is saved
  *   then.
  */
 export async function saveContext(
   io: CommandIo,
   name: string,
-  cluster: NamedCluster,
-  path = pathOf(io)
+  cluster: NamedCluster
 ): Promise<void> {
   if (!NAME.test(name)) throw new CommandError(`${name}: use letters, digits, _, - and .`)
-  const { clusters } = await readContexts(io, path)
+  const { clusters } = await readContexts(io)
   const { nameServers, accessKey, secretKey } = cluster
   clusters[name] = { nameServers, accessKey, secretKey, ...(await savedTls(io.platform, cluster)) }
-  await writeContexts(io, { selected: name, clusters }, path)
+  await writeContexts(io, { selected: name, clusters })
 }
 
 async function savedTls(platform: Platform, cluster: NamedCluster): Promise<Partial<NamedCluster>> {

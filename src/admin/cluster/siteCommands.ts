@@ -10,7 +10,7 @@ import {
   RaftResponseBody,
   RequestCode,
   ResponseCode,
-  SiteStatusBody,
+  type SiteStatusBody,
   SLAVE_PRIORITY,
   TRANSIENT_REJECTIONS
 } from '../../protocol/index.ts'
@@ -172,11 +172,8 @@ function addressIn({ admin }: CommandContext, group: BrokerData, id: string): Pr
   })
 }
 
-export async function siteStatus(
-  { admin }: CommandContext,
-  address: string
-): Promise<SiteStatusBody> {
-  return SiteStatusBody.decode((await admin.caller.request(address, RequestCode.SITE_STATUS)).body)
+export function siteStatus({ admin }: CommandContext, address: string): Promise<SiteStatusBody> {
+  return admin.caller.query(address, RequestCode.SITE_STATUS)
 }
 
 /** Forces a slave that has no leader to form its own group. */

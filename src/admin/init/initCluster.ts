@@ -57,8 +57,6 @@ export interface InitRequest {
   readonly company?: { readonly cert: string; readonly key: string; readonly ca: string } | null
   /** Whether all certificates are issued again. */
   readonly renews?: boolean
-  /** Default: random ones. Only the first run uses them. */
-  readonly passwords?: Layout['passwords']
 }
 
 export interface InitResult {
@@ -145,7 +143,7 @@ function layoutFor({ random }: Platform, request: InitRequest, old: Layout | nul
     gateways: [],
     aliases: [],
     inPlace: request.inPlace === true,
-    passwords: request.passwords ?? { admin: password(), inner: password(), console: password() },
+    passwords: { admin: password(), inner: password(), console: password() },
     secretsKey: random.bytes(KEY_BYTES).toString('base64')
   }
   if ((request.clusterName ?? base.clusterName) !== base.clusterName)

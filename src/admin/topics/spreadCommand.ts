@@ -1,5 +1,4 @@
 import {
-  ConsumerOffsetSerializeWrapper,
   GatewayTopic,
   keepsOrder,
   RequestCode,
@@ -91,10 +90,10 @@ async function offsetsAt(
   context: CommandContext,
   brokerName: string
 ): Promise<ReadonlyMap<string, unknown>> {
-  const { body } = await callLeader(context, brokerName, at =>
-    context.admin.caller.request(at, RequestCode.GET_ALL_CONSUMER_OFFSET)
+  const { offsetTable } = await callLeader(context, brokerName, at =>
+    context.admin.caller.query(at, RequestCode.GET_ALL_CONSUMER_OFFSET)
   )
-  return ConsumerOffsetSerializeWrapper.decode(body ?? Buffer.alloc(0)).offsetTable
+  return offsetTable
 }
 
 /**
