@@ -4,7 +4,7 @@ export * as quotaCommands from './access/quotaCommands.ts'
 export { type Command, type CommandContext, command, emitted } from './cli/command.ts'
 export { lacksAccount, readToolCredentials } from './cli/credentials.ts'
 export { type Diagnosis, diagnose, type Need } from './cli/diagnosis.ts'
-export { CommandError, nullOn, UsageError } from './cli/errors.ts'
+export { CommandError, nullOn, nullOnClientError, UsageError } from './cli/errors.ts'
 export type { CommandIo, ToolCredentials } from './cli/io.ts'
 export {
   argument,

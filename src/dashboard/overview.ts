@@ -1,6 +1,6 @@
 /** The figures of all topics and groups of a broker group, which the lists and charts share. */
 import { nullOn } from '../admin/index.ts'
-import { type Admin, ClientError } from '../client/index.ts'
+import type { Admin } from '../client/index.ts'
 import { type Clock, getOrInsert } from '../platform/index.ts'
 import {
   type ConsumeStatsList,
@@ -42,12 +42,6 @@ export async function queryOverview(
     for (const { lag } of topics.values())
       if (lag > 0) lags.set(group, lag + (lags.get(group) ?? 0))
   return { ...overview, isLagOnly: full === null, lags, atMs }
-}
-
-/** Keeps a page if a broker lacks or denies its statistics. Throws all but a ClientError. */
-export function withoutFigures(error: unknown): null {
-  if (error instanceof ClientError) return null
-  throw error
 }
 
 function fromOffsets({ consumeStatsList }: ConsumeStatsList): Overview {

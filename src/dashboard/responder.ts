@@ -11,12 +11,6 @@ import type { ClusterSource } from './source.ts'
 import { translator } from './texts/texts.ts'
 import { document } from './views/frame.ts'
 
-interface SendOptions {
-  readonly path: string
-  readonly isLive: boolean
-  readonly status: ContentfulStatusCode
-}
-
 /** Renders responses in the console's frame, or as JSON for the API. */
 export class Responder {
   /** Prefix of all paths, such as `/mq`; empty if there is none. */
@@ -50,7 +44,7 @@ export class Responder {
   async send(
     context: Context<Env>,
     shown: RenderedPage,
-    { path = '', isLive = false, status = 200 }: Partial<SendOptions> = {}
+    { path = '', isLive = false, status = 200 as ContentfulStatusCode } = {}
   ): Promise<Response> {
     const viewer = context.get('viewer') ?? null
     const source = context.get('source')

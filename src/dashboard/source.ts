@@ -1,3 +1,4 @@
+import { nullOnClientError } from '../admin/index.ts'
 import {
   Admin,
   type BrokerData,
@@ -18,7 +19,7 @@ import { TextError } from './errors.ts'
 import type { TimeSeriesSource } from './history/history.ts'
 import { type LagTrend, LagTrends } from './history/lagTrends.ts'
 import type { Sources } from './nameServers/sources.ts'
-import { type BrokerOverview, queryOverview, withoutFigures } from './overview.ts'
+import { type BrokerOverview, queryOverview } from './overview.ts'
 import type { Schemas } from './schemas/schemas.ts'
 
 /**
@@ -287,11 +288,11 @@ function cachedOf(admin: Admin, clock: Clock) {
     groups: table(address => admin.topics.groups(address)),
     overviews: table(address => queryOverview(admin, clock, address)),
     drains: table(address => admin.caller.query(address, RequestCode.GET_DRAIN_STATUS)),
-    open: table(address => admin.tracking.open(address).catch(withoutFigures)),
+    open: table(address => admin.tracking.open(address).catch(nullOnClientError)),
     knownOpen: table(address =>
       admin.caller
         .query(address, RequestCode.GET_OPEN_MESSAGES, { readsMax: 0 })
-        .catch(withoutFigures)
+        .catch(nullOnClientError)
     )
   }
 }

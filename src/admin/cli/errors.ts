@@ -1,4 +1,4 @@
-import { isRejection } from '../../client/index.ts'
+import { ClientError, isRejection } from '../../client/index.ts'
 
 export class UsageError extends Error {
   override readonly name = 'UsageError'
@@ -15,4 +15,10 @@ export function nullOn(...responseCodes: readonly number[]): (error: unknown) =>
     if (responseCodes.some(code => isRejection(error, code))) return null
     throw error
   }
+}
+
+/** A `catch` handler that turns any failed request into null. Throws all but a ClientError. */
+export function nullOnClientError(error: unknown): null {
+  if (error instanceof ClientError) return null
+  throw error
 }

@@ -1,6 +1,5 @@
 import {
   anyAddress,
-  ClientError,
   isMissing,
   isRejection,
   leaderAddress,
@@ -16,7 +15,7 @@ import {
   ResponseCode
 } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
-import { CommandError } from '../cli/errors.ts'
+import { CommandError, nullOnClientError } from '../cli/errors.ts'
 import { flag, required } from '../cli/options.ts'
 import { atEach, fromEach } from '../cli/reach.ts'
 import { pendingText } from '../drain/pending.ts'
@@ -78,13 +77,10 @@ export const wipeWritePerm = command({
  */
 async function checkNoRecurringJobs(context: CommandContext, name: string): Promise<void> {
   if (isMissing(await brokersNamed(context, name))) return
+  // RocketMQ's brokers have no jobs, and a failing group must not prevent its own isolation.
   const response = await callAnyMember(context, name, address =>
     context.admin.caller.request(address, RequestCode.LIST_REPEATING_JOBS)
-  ).catch((error: unknown) => {
-    // RocketMQ's brokers have no jobs, and a failing group must not prevent its own isolation.
-    if (error instanceof ClientError) return null
-    throw error
-  })
+  ).catch(nullOnClientError)
   const [job] = response?.body ? RepeatingJobList.decode(response.body).jobs : []
   if (job !== undefined)
     throw new CommandError(

@@ -7,11 +7,6 @@ import { fromEach, unlessSilent } from '../cli/reach.ts'
 import { fieldsText, table, textOf } from '../text/format.ts'
 import { consumerGroupsOf, routeOrNull } from '../topics/topicQueries.ts'
 
-interface Traffic {
-  readonly tps: number
-  readonly dayCount: number
-}
-
 const STATS = table(
   '%-64s  %-64s %12s %11s %11s %14s %14s%n',
   '#Topic|#Consumer Group|#Accumulation|#InTPS|#OutTPS|#InMsg24Hour|#OutMsg24Hour',
@@ -72,7 +67,7 @@ async function traffic(
   route: TopicRoute,
   name: string,
   key: string
-): Promise<Traffic> {
+): Promise<{ tps: number; dayCount: number }> {
   let tps = 0
   let dayCount = 0
   const leaders = route.brokers.flatMap(broker => leaderAddress(broker) ?? [])

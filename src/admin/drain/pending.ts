@@ -1,6 +1,7 @@
-import { type BrokerData, ClientError, leaderAddress } from '../../client/index.ts'
+import { type BrokerData, leaderAddress } from '../../client/index.ts'
 import { type PendingItem, PRECONDITIONS, RequestCode } from '../../protocol/index.ts'
 import type { CommandContext } from '../cli/command.ts'
+import { nullOnClientError } from '../cli/errors.ts'
 
 /** Like the broker's `DrainStep`, for work that spans several groups or the name servers. */
 export interface ToolStep {
@@ -28,14 +29,12 @@ export async function pendingText(
 ): Promise<string | null> {
   const address = leaderAddress(group)
   if (address === null) return null
-  try {
-    const { pending, targets } = await admin.caller.query(address, RequestCode.GET_DRAIN_STATUS)
-    const parts = [...totalsOf(pending)].map(([kind, count]) => `${kind} (${count})`)
-    // The last group is read-only for another reason than its removal.
-    if (parts.length === 0 || targets.length === 0) return null
-    return `${group.brokerName} still has ${parts.join(', ')}: run drainBrokerGroup before you remove it`
-  } catch (error) {
-    if (error instanceof ClientError) return null
-    throw error
-  }
+  const status = await admin.caller
+    .query(address, RequestCode.GET_DRAIN_STATUS)
+    .catch(nullOnClientError)
+  // The last group is read-only for another reason than its removal.
+  if (status === null || status.targets.length === 0) return null
+  const parts = [...totalsOf(status.pending)].map(([kind, count]) => `${kind} (${count})`)
+  if (parts.length === 0) return null
+  return `${group.brokerName} still has ${parts.join(', ')}: run drainBrokerGroup before you remove it`
 }

@@ -98,11 +98,6 @@ export const consumerProgress = command({
   }
 })
 
-interface Progress {
-  readonly table: QueueTable<OffsetWrapper>
-  readonly tps: number
-}
-
 /**
  * Returns the group's progress in one topic, or in all. `brokers` defaults to all brokers of the
  * group.
@@ -112,7 +107,7 @@ export async function progressOf(
   group: string,
   topic: string | null,
   brokers?: readonly string[]
-): Promise<Progress> {
+): Promise<{ table: QueueTable<OffsetWrapper>; tps: number }> {
   const table: QueueTable<OffsetWrapper> = []
   let tps = 0
   await fromEach(context, brokers ?? (await groupBrokers(context, group)), async address => {

@@ -5,7 +5,7 @@ import { currentCopy, type LocatedCopy, poppedTopicOf } from '../../protocol/ind
 import { command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
 import { required, value } from '../cli/options.ts'
-import { availableActions, trackMessage } from './clusterTrack.ts'
+import { availableActions, type TrackQuery, trackMessage } from './clusterTrack.ts'
 import { commitResolved } from './resolvedLetters.ts'
 
 const SKIP_REASON = 'skipped by an operator'
@@ -18,11 +18,7 @@ const OPTIONS = {
 
 type OperatorAction = ReturnType<typeof availableActions>[number]
 
-interface MessageRef {
-  readonly topic: string
-  readonly group: string
-  readonly uniqueKey: string
-}
+type MessageRef = Extract<TrackQuery, { topic: string }>
 
 export const retryMessage = command({
   name: 'retryMessage',

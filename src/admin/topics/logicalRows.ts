@@ -1,4 +1,4 @@
-import { type MessageQueue, queueKey } from '../../client/index.ts'
+import { queueKey } from '../../client/index.ts'
 import {
   logicalBrokerName,
   logicalOffset,
@@ -10,12 +10,8 @@ import {
 import { type Configs, leadingSegments } from './staticTopics.ts'
 
 /** Builds the rows of a static topic's logical queues from those of its physical queues. */
-interface LogicalQueue {
-  readonly queue: MessageQueue
-  readonly segments: readonly Segment[]
-}
 
-function logicalQueues(topic: string, configs: Configs): LogicalQueue[] {
+function logicalQueues(topic: string, configs: Configs) {
   const scope = [...configs.values()][0]?.mappingDetail.scope ?? ''
   const brokerName = logicalBrokerName(scope)
   return [...leadingSegments(configs)].map(([queueId, segments]) => ({

@@ -1,4 +1,4 @@
-import { type Clock, type Logger, PeriodicTask, reasonOf } from '../../platform/index.ts'
+import { type Logger, PeriodicTask, reasonOf } from '../../platform/index.ts'
 import type { ClusterSource } from '../source.ts'
 import { userTopics } from '../topics/topics.ts'
 import type { History } from './history.ts'
@@ -18,7 +18,6 @@ const TOPICS_PER_ROUND = 200
 export class Sampler {
   readonly #source: ClusterSource
   readonly #history: History
-  readonly #clock: Clock
   readonly #logger: Logger
   /** Last known rates by topic, in the order in which they were queried. */
   readonly #rates = new Map<string, number>()
@@ -27,7 +26,6 @@ export class Sampler {
   constructor(source: ClusterSource, history: History, logger: Logger) {
     this.#source = source
     this.#history = history
-    this.#clock = source.clock
     this.#logger = logger
     this.#task = new PeriodicTask(source.clock, () => this.#sample())
   }
@@ -43,15 +41,16 @@ export class Sampler {
 
   /** Resolves to the delay until the next sample, ms. */
   async #sample(): Promise<number> {
-    const startMs = this.#clock.monotonicMs()
+    const { clock } = this.#source
+    const startMs = clock.monotonicMs()
     try {
-      await this.#history.add(this.#clock.wallMs(), await this.#collectMetrics())
+      await this.#history.add(clock.wallMs(), await this.#collectMetrics())
     } catch (error) {
       this.#logger.warn('LMQ8104: Sampling for the charts failed', {
         reason: reasonOf(error).split('\n')[0]!
       })
     }
-    const tookMs = this.#clock.monotonicMs() - startMs
+    const tookMs = clock.monotonicMs() - startMs
     return Math.max(PERIOD_MS, tookMs / DUTY_CYCLE) - tookMs
   }
 

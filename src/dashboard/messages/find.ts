@@ -69,9 +69,8 @@ async function loadFound(source: ClusterSource, query: PageQuery): Promise<Found
   for (const id of ids) {
     const message = await messageOrNull(source, id)
     if (message === null) continue
-    const owningBroker = await source.admin.messages.keeper(message)
-    const { topic, groups } = await groupStatesOf(source, message, owningBroker)
-    rows.push({ ...rowOf(message, reader), broker: owningBroker?.brokerName ?? '', topic, groups })
+    const { topic, groups, brokerName } = await groupStatesOf(source, message)
+    rows.push({ ...rowOf(message, reader), broker: brokerName, topic, groups })
   }
   return { rows, hasMore: hasMore || messages.length > ROWS_MAX, next, failures, nowMs }
 }

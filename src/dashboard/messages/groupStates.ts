@@ -1,11 +1,15 @@
 /** A message's state for each group, and the events that led there. */
 
 import { z } from 'zod'
-import { availableActions, type ClusterTrack, trackMessage } from '../../admin/index.ts'
+import {
+  availableActions,
+  type ClusterTrack,
+  nullOnClientError,
+  trackMessage
+} from '../../admin/index.ts'
 import {
   anyAddress,
   type BrokerData,
-  ClientError,
   compareText,
   type HandlerReport,
   isRejection,
@@ -82,24 +86,19 @@ const EMPTY_STATE = {
   remedies: []
 }
 
-/** `owningBroker` is the broker group that stores the message. */
+/** `brokerName` is that of the broker group that stores the message; empty if it is unknown. */
 export async function groupStatesOf(
   source: ClusterSource,
-  message: ReceivedMessage,
-  owningBroker: BrokerData | undefined
-): Promise<GroupStates> {
+  message: ReceivedMessage
+): Promise<GroupStates & { brokerName: string }> {
   const { admin } = source
-  if (owningBroker === undefined || leaderAddress(owningBroker) === null)
-    return await byOffsets(source, message, owningBroker)
-  let found: ClusterTrack
-  try {
-    const { brokerName } = owningBroker
-    found = await trackMessage(admin, { brokerName, offset: message.commitLogOffset })
-  } catch (error) {
-    // The broker does not support the request, or has just lost its leader.
-    if (!(error instanceof ClientError)) throw error
-    return await byOffsets(source, message, owningBroker)
-  }
+  const owningBroker = await admin.messages.keeper(message)
+  const brokerName = owningBroker?.brokerName ?? ''
+  const query = { brokerName, offset: message.commitLogOffset }
+  const hasLeader = leaderAddress(owningBroker) !== null
+  // The broker does not support the request, or has just lost its leader.
+  const found = hasLeader ? await trackMessage(admin, query).catch(nullOnClientError) : null
+  if (found === null) return { ...(await byOffsets(source, message, owningBroker)), brokerName }
   const { topic, uniqueKey, moreGroups, sent, moreSent, isComplete } = found
   // Reports only supplement the log.
   const reports = await admin.messages.reports(topic, uniqueKey).catch(() => [])
@@ -113,7 +112,8 @@ export async function groupStatesOf(
       DETAILED_STATES.indexOf(a.state) - DETAILED_STATES.indexOf(b.state) ||
       compareText(a.name, b.name)
   )
-  return { topic, groups, moreGroups, events: eventsOf(found, groups), sent, moreSent, isComplete }
+  const events = eventsOf(found, groups)
+  return { topic, groups, moreGroups, events, sent, moreSent, isComplete, brokerName }
 }
 
 /** Returns null if the group never received the message, or its copies have expired. */

@@ -62,12 +62,11 @@ export async function loadMessage(source: ClusterSource, query: PageQuery): Prom
   const { bytes, problem } = source.schemas.reader().read(message)
   const form = query.of('as')
   const isRaw = form === 'text' || form === 'hex'
-  const owningBroker = await source.admin.messages.keeper(message)
-  const states = await groupStatesOf(source, message, owningBroker)
+  const { brokerName, ...states } = await groupStatesOf(source, message)
   return {
     id: message.offsetMessageId,
     uniqueId: message.messageId,
-    queue: { ...message.queue, brokerName: owningBroker?.brokerName ?? '' },
+    queue: { ...message.queue, brokerName },
     offset: message.queueOffset,
     properties: [...message.properties],
     bytes: message.body.length,

@@ -8,7 +8,7 @@ import { TextError } from '../errors.ts'
 import { jsonOf } from '../jsonFile.ts'
 import type { ClusterSource } from '../source.ts'
 import { messagePath } from '../views/html.ts'
-import { type GroupState, groupStatesOf } from './groupStates.ts'
+import { type GroupState, type GroupStates, groupStatesOf } from './groupStates.ts'
 import { messageById, messageName } from './message.ts'
 
 /** Largest body that is offered for a correction, bytes. */
@@ -19,18 +19,12 @@ const REASON_LENGTH_MAX = 500
 const fields = z.object({ id: nameField('Message'), group: nameField('Group') })
 type MessageFields = z.output<typeof fields>
 
-interface MessageStates {
-  readonly groups: readonly GroupState[]
-  readonly topic: string
-  readonly uniqueId: string
-  readonly name: string
-}
+type MessageStates = GroupStates & { readonly uniqueId: string; readonly name: string }
 
 /** Resolves to a message's names and states. */
 export async function loadMessageStates(source: ClusterSource, id: string): Promise<MessageStates> {
   const message = await messageById(source, id)
-  const owningBroker = await source.admin.messages.keeper(message)
-  const states = await groupStatesOf(source, message, owningBroker)
+  const states = await groupStatesOf(source, message)
   return { ...states, uniqueId: message.messageId, name: messageName(message) }
 }
 

@@ -1,8 +1,8 @@
 import { z } from 'zod'
+import { nullOnClientError } from '../../admin/index.ts'
 import { compareText } from '../../client/index.ts'
 import { getOrInsert } from '../../platform/index.ts'
 import { isSystemTopic, type TopicOverview } from '../../protocol/index.ts'
-import { withoutFigures } from '../overview.ts'
 import { matchesSearch, type PageQuery, paginate, type TablePage } from '../page.ts'
 import { type Sorting, sortRows } from '../sorting.ts'
 import type { BrokerLocation, ClusterSource } from '../source.ts'
@@ -68,9 +68,10 @@ export async function loadTopics(
 ): Promise<TablePage<TopicRow> & TopicTotals> {
   const [locations, { silent }] = await Promise.all([source.locations(), source.unhealthy()])
   const own = ownTopics(await source.clusters())
+  // The page stays if a broker lacks or denies its statistics.
   const [tables, overviews] = await Promise.all([
     Promise.all(locations.map(({ address }) => source.topics(address))),
-    Promise.all(locations.map(each => source.overview(each).catch(withoutFigures)))
+    Promise.all(locations.map(each => source.overview(each).catch(nullOnClientError)))
   ])
   const topics = new Map<string, TopicRow>()
   /** By `topic@group`, summed over the broker groups. */
@@ -123,7 +124,7 @@ export async function figuresOf(
   locations: readonly BrokerLocation[]
 ): Promise<TopicFigures> {
   const row = newRow(name, 'normal', (await source.unhealthy()).silent.length > 0)
-  const requests = locations.map(each => source.overview(each).catch(withoutFigures))
+  const requests = locations.map(each => source.overview(each).catch(nullOnClientError))
   for (const overview of await Promise.all(requests)) addFigures(row, overview?.topics.get(name))
   const { bytes, isEstimate, messages, isPartial, retentionMs } = row
   return { bytes, isEstimate, messages, isPartial, retentionMs }

@@ -1,4 +1,5 @@
 /** mqadmin backup and restore (docs/operating/backup.md). */
+
 import { join } from 'node:path'
 import {
   type CommandContext,
@@ -22,6 +23,7 @@ import { Admin, anyAddress } from '../../client/index.ts'
 import { keepingOwner, reasonOf } from '../../platform/index.ts'
 import { hostText, ResponseCode } from '../../protocol/index.ts'
 import type { BackupOptions, BackupSource, BackupTarget } from '../../store/index.ts'
+import { mib } from './migrateText.ts'
 import {
   assertConfirmed,
   loadStore,
@@ -31,7 +33,6 @@ import {
 } from './storeAccess.ts'
 
 const DAY_MS = 86_400_000
-const MIB = 1024 * 1024
 /** About a minute in total. */
 const S3_RETRIES = 10
 const LOCATION_HELP = 'a directory, or s3://bucket/path'
@@ -67,10 +68,6 @@ async function openTarget(
 
 function isTieredBucket(location: string, { settings }: LiveConfig): boolean {
   return settings.tiered?.location.replace(/\/+$/, '') === location.replace(/\/+$/, '')
-}
-
-function sizeText(bytes: number): string {
-  return `${(bytes / MIB).toFixed(1)} MiB`
 }
 
 export const backup = command({
@@ -112,7 +109,7 @@ export const backup = command({
   },
   text({ group, timeMs, allBytes, copiedBytes, removedBackups, oldestMs }) {
     const removed = removedBackups === 0 ? '' : `, removed old backups: ${removedBackups}`
-    return `${group}: everything up to ${timeText(timeMs)}, ${sizeText(allBytes)}, of which ${sizeText(copiedBytes)} were new${removed}. The oldest backup is from ${timeText(oldestMs)}.\n`
+    return `${group}: everything up to ${timeText(timeMs)}, ${mib(allBytes)}, of which ${mib(copiedBytes)} were new${removed}. The oldest backup is from ${timeText(oldestMs)}.\n`
   }
 })
 

@@ -23,7 +23,7 @@ function joined(lines: readonly string[]): string {
   return lines.map(line => `${line}\n`).join('')
 }
 
-function mib(bytes: number): string {
+export function mib(bytes: number): string {
   return `${(bytes / 1024 / 1024).toFixed(1)} MiB`
 }
 
