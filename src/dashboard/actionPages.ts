@@ -124,8 +124,8 @@ ${shown === '' ? '' : html`<pre>${shown}</pre>`}${commandLines(translate, comman
 
   async #form(values: FormContent['values'], problems: readonly string[]): Promise<RenderedPage> {
     const [action, view] = [this.#action, this.#view]
-    const offersPlaces = 'place' in action.fields.shape && !action.isComplete
-    const choices = offersPlaces ? { place: await locations(this.#scope.source) } : {}
+    const hasChoice = 'place' in action.fields.shape && !action.isComplete
+    const choices = hasChoice ? { place: await locations(this.#scope.source) } : {}
     return {
       title: view.translate(action.title),
       body: actionForm(action, view, { values, choices, problems })

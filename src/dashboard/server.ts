@@ -1,59 +1,35 @@
 import { type AuditFiles, AuditTrail } from '../access/index.ts'
-import type { ConsoleClientOptions } from '../client/parts.ts'
-import {
-  type Listener,
-  type Logger,
-  type Platform,
-  serveHttp,
-  TLS_DEFAULTS,
-  type TlsSettings
-} from '../platform/index.ts'
+import { type Listener, serveHttp, TLS_DEFAULTS, type TlsSettings } from '../platform/index.ts'
 import { ConsoleAccounts } from './access/accounts.ts'
-import { Viewers } from './access/viewers.ts'
+import { Viewers, type ViewersOptions } from './access/viewers.ts'
 import { appOf, LOOPBACK } from './app.ts'
 import { loadAssets } from './assets.ts'
 import { Audit } from './audit.ts'
-import { Sources } from './nameServers/sources.ts'
+import { KnownSources, type SourcesOptions } from './nameServers/sources.ts'
 import { TlsSwitch } from './nameServers/tlsSwitch.ts'
 import { Runner } from './runner.ts'
 import { Schemas } from './schemas/schemas.ts'
 
 const CONNECTIONS_MAX = 256
 
-export interface DashboardOptions {
-  /** Options of the client, except `nameServers` and `platform`. */
-  readonly client: ConsoleClientOptions
-  /** Name servers as `host:port;host:port`. Viewers choose if there are several entries. */
-  readonly nameServers: readonly string[]
-  readonly platform: Platform
-  readonly logger: Logger
+export interface DashboardOptions
+  extends Omit<SourcesOptions, 'tls' | 'audit' | 'schemas'>,
+    Pick<ViewersOptions, 'userHeader' | 'addressHeader'> {
   /** Receives logins, downloads and denials. */
   readonly auditFiles?: AuditFiles
   /** IP address or host name; undefined for all. */
   readonly host: string | undefined
   /** Port; 0 for any free one. */
   readonly port: number
-  /** Directory of the audit log, the history for charts, and the file with accounts. */
-  readonly directory: string
   /** Whether viewers log in with an account of `users.properties`. Default false. */
   readonly hasLogin?: boolean
-  /** Header in which a proxy names the user that it has authenticated. Needs `hasLogin`. */
-  readonly userHeader?: string | undefined
-  /** Header in which a proxy names the viewer's IP address. Default: it is the connection's. */
-  readonly addressHeader?: string | undefined
   /** Prefix of all paths, such as `/mq`. Default none. */
   readonly basePath?: string | undefined
-  /** `host:port` of proxies' ports for remoting clients, to show their state in the first entry. */
-  readonly proxies?: readonly string[]
   /**
    * TLS of connections to name servers and brokers; administrators may switch `connects`. Default:
    * RocketMQ's.
    */
   readonly tls?: TlsSettings
-  /**
-   * Address of a Prometheus server that has the history for charts. Default: the console keeps it.
-   */
-  readonly prometheus?: string | undefined
 }
 
 /**
@@ -79,7 +55,7 @@ export async function openDashboard(options: DashboardOptions): Promise<Listener
   const basePath = basePathOf(options.basePath)
   const assets = await loadAssets(disk)
   const audit = await Audit.open(disk, directory)
-  const sources = await Sources.open({
+  const sources = await KnownSources.open({
     ...options,
     platform,
     tls,

@@ -16,9 +16,9 @@ import { BoundedMap, type Clock, reasonOf, withUptimeTimeout } from '../platform
 import { type DrainStatus, type OpenMessages, RequestCode } from '../protocol/index.ts'
 import type { Audit } from './audit.ts'
 import { TextError } from './errors.ts'
+import type { Failure } from './failures.ts'
 import type { TimeSeriesSource } from './history/history.ts'
 import { type LagTrend, LagTrends } from './history/lagTrends.ts'
-import type { Sources } from './nameServers/sources.ts'
 import { type BrokerOverview, queryOverview } from './overview.ts'
 import type { Schemas } from './schemas/schemas.ts'
 
@@ -40,6 +40,31 @@ export interface BrokerLocation {
   readonly broker: string
   /** `host:port` of the leader, or of another member if the leader does not respond. */
   readonly address: string
+}
+
+/**
+ * Everything that the console can show: name servers with the clusters that they know. Names of
+ * entries are the addresses, as `host:port;host:port`.
+ */
+export interface Sources {
+  readonly names: readonly string[]
+  /** The entry that viewers see by default. */
+  readonly default: SharedSource
+  find(name: string): SharedSource | null
+  /** Resolves to why a request has failed, from its error or a text of `unhealthy`. */
+  explain(error: unknown): Promise<Failure>
+  /** Rejects with TextError if there are too many. */
+  add(nameServers: string): Promise<void>
+  /** Rejects with TextError for an entry of the configuration. */
+  remove(name: string): Promise<void>
+  /** Whether an administrator has added the entry. */
+  isAdded(name: string): boolean
+  /** Makes an entry the default until the console restarts. */
+  prefer(name: string): void
+  /** Whether connections to name servers and brokers are encrypted. */
+  readonly usesTls: boolean
+  /** Reconnects with or without TLS. The choice lasts until the console restarts. */
+  useTls(usesTls: boolean): Promise<void>
 }
 
 /** A broker group with its settings of a topic or consumer group. */

@@ -5,7 +5,6 @@ import { decode, sign, verify } from 'hono/jwt'
 import { auth } from 'hono/utils/basic-auth'
 import { type Attempt, type AuditTrail, shortened } from '../../access/index.ts'
 import type { Clock, Random } from '../../platform/index.ts'
-import type { DashboardOptions } from '../server.ts'
 import type { ClusterSource } from '../source.ts'
 import type { Language } from '../texts/texts.ts'
 import type { Account, ConsoleAccounts, Role } from './accounts.ts'
@@ -30,7 +29,7 @@ export interface Env {
   Variables: { viewer: Viewer; language: Language; source: ClusterSource }
 }
 
-export interface ViewersOptions extends Pick<DashboardOptions, 'userHeader' | 'addressHeader'> {
+export interface ViewersOptions {
   readonly clock: Clock
   readonly random: Random
   /** null if the console has no accounts. */
@@ -38,6 +37,10 @@ export interface ViewersOptions extends Pick<DashboardOptions, 'userHeader' | 'a
   readonly trail: AuditTrail
   /** Role of all viewers if there are no accounts. */
   readonly role: Role
+  /** Header in which a proxy names the user that it has authenticated. Needs accounts. */
+  readonly userHeader?: string | undefined
+  /** Header in which a proxy names the viewer's IP address. Default: it is the connection's. */
+  readonly addressHeader?: string | undefined
   /** Path of cookies. */
   readonly path: string
 }

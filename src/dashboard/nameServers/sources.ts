@@ -1,8 +1,9 @@
 import { z } from 'zod'
 import { diagnose } from '../../admin/index.ts'
 import { ClientError, parseNameServers } from '../../client/index.ts'
+import type { ConsoleClientOptions } from '../../client/parts.ts'
 import { TtlCache } from '../../client/parts.ts'
-import { Mutex, reasonOf } from '../../platform/index.ts'
+import { type Logger, Mutex, type Platform, reasonOf } from '../../platform/index.ts'
 import type { Audit } from '../audit.ts'
 import { NotFoundError, TextError } from '../errors.ts'
 import { type Failure, failureOf } from '../failures.ts'
@@ -11,8 +12,7 @@ import { Prometheus } from '../history/prometheus.ts'
 import { Sampler } from '../history/sampler.ts'
 import { JsonFile } from '../jsonFile.ts'
 import type { Schemas } from '../schemas/schemas.ts'
-import type { DashboardOptions } from '../server.ts'
-import { ClusterSource, type SharedSource } from '../source.ts'
+import { ClusterSource, type Sources } from '../source.ts'
 import type { TlsSwitch } from './tlsSwitch.ts'
 
 /** Time for which the cause of a failure is kept, ms: finding it takes several connections. */
@@ -20,7 +20,21 @@ const DIAGNOSIS_MS = 10_000
 /** Maximum number of entries. Each needs a client and chart samples. */
 const ENTRIES_MAX = 50
 
-export interface SourcesOptions extends Omit<DashboardOptions, 'tls'> {
+export interface SourcesOptions {
+  /** Options of the client, except `nameServers` and `platform`. */
+  readonly client: ConsoleClientOptions
+  /** Name servers as `host:port;host:port`. Viewers choose if there are several entries. */
+  readonly nameServers: readonly string[]
+  readonly platform: Platform
+  readonly logger: Logger
+  /** Directory of the audit log, the history for charts, and the file with accounts. */
+  readonly directory: string
+  /** `host:port` of proxies' ports for remoting clients, to show their state in the first entry. */
+  readonly proxies?: readonly string[]
+  /**
+   * Address of a Prometheus server that has the history for charts. Default: the console keeps it.
+   */
+  readonly prometheus?: string | undefined
   /** Its network is that of `platform`. */
   readonly tls: TlsSwitch
   readonly audit: Audit
@@ -34,12 +48,8 @@ interface Entry {
   close(): Promise<void>
 }
 
-/**
- * Everything that the console can show: name servers with the clusters that they know. Names of
- * entries are the addresses, as `host:port;host:port`. It has the entries of the configuration, and
- * those that administrators have added.
- */
-export class Sources {
+/** The entries of the configuration, and those that administrators have added. */
+export class KnownSources implements Sources {
   readonly #options: SourcesOptions
   readonly #file: JsonFile<string[]>
   readonly #entries = new Map<string, Entry>()
@@ -61,8 +71,8 @@ export class Sources {
     )
   }
 
-  static async open(options: SourcesOptions): Promise<Sources> {
-    const sources = new Sources(options)
+  static async open(options: SourcesOptions): Promise<KnownSources> {
+    const sources = new KnownSources(options)
     const kept = (await sources.#file.read()) ?? []
     const configured = options.nameServers.map(nameOf)
     sources.#first = configured[0]!
@@ -74,7 +84,6 @@ export class Sources {
     return sources
   }
 
-  /** Resolves to why a request has failed, from its error or a text of `unhealthy`. */
   async explain(error: unknown): Promise<Failure> {
     // RocketMQ's remarks end with a link to its FAQ.
     const text = reasonOf(error).split('\n')[0]!
@@ -89,21 +98,18 @@ export class Sources {
     return [...this.#entries.keys()]
   }
 
-  find(name: string): SharedSource | null {
+  find(name: string): ClusterSource | null {
     return this.#entries.get(name)?.source ?? null
   }
 
-  /** The entry that viewers see by default. */
-  get default(): SharedSource {
+  get default(): ClusterSource {
     return this.#entries.get(this.#first)!.source
   }
 
-  /** Rejects with TextError if there are too many. */
   add(nameServers: string): Promise<void> {
     return this.#changes.run(() => this.#add(nameOf(nameServers)))
   }
 
-  /** Rejects with TextError for an entry of the configuration. */
   remove(name: string): Promise<void> {
     return this.#changes.run(() => this.#remove(name))
   }
@@ -128,23 +134,19 @@ export class Sources {
     if (entry.history !== null) await this.#options.platform.disk.remove(entry.history)
   }
 
-  /** Whether an administrator has added the entry. */
   isAdded(name: string): boolean {
     return this.#added.has(name)
   }
 
-  /** Makes an entry the default until the console restarts. */
   prefer(name: string): void {
     if (!this.#entries.has(name)) throw new NotFoundError('No name servers {0}', [name])
     this.#first = name
   }
 
-  /** Whether connections to name servers and brokers are encrypted. */
   get usesTls(): boolean {
     return this.#options.tls.isOn
   }
 
-  /** Reconnects with or without TLS. The choice lasts until the console restarts. */
   async useTls(usesTls: boolean): Promise<void> {
     this.#options.tls.isOn = usesTls
     this.#failures.clear()
