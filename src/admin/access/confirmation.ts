@@ -1,5 +1,4 @@
 /** Asks those who serve by the accounts whether a revocation is in effect. */
-
 import { type Admin, anyAddress } from '../../client/index.ts'
 import { pause, reasonOf } from '../../platform/index.ts'
 import { type RaftStatusBody, ResponseCode, type SecretsStatus } from '../../protocol/index.ts'

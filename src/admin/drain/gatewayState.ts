@@ -1,5 +1,4 @@
 /** The steps that move the values of the MQTT and JMS gateways. */
-
 import {
   GATEWAY_HOMES,
   GatewayHome,

@@ -1,5 +1,4 @@
 /** Determines which dead letters are resolved, that is, resent or discarded. */
-
 import {
   type Admin,
   leaderAddress,

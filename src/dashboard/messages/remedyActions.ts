@@ -1,5 +1,4 @@
 /** Actions that retry, skip, abort, resend or cancel a single message. */
-
 import { isUtf8 } from 'node:buffer'
 import { z } from 'zod'
 import { jobCommands, remedyCommands, trackMessage } from '../../admin/index.ts'

@@ -1,5 +1,4 @@
 /** mqadmin backup and restore (docs/operating/backup.md). */
-
 import { join } from 'node:path'
 import {
   type CommandContext,

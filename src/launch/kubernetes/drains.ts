@@ -2,7 +2,6 @@
  * Removes broker groups in two upgrades: one drains a group, and the next deletes it. The hooks
  * before a release have no accounts or certificates, so they read the drain from an annotation.
  */
-
 import { runMqadmin } from '../../admin/index.ts'
 import type { RunningGroup } from './groups.ts'
 import { type Hook, waitFor } from './hook.ts'
