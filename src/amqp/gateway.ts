@@ -188,7 +188,7 @@ export class AmqpGateway {
       transact: async ({ quota }, brokerName, together) => {
         const waiting = together.messages.flatMap(
           ({ topic, body, properties }) =>
-            quota?.sends.admit(topic, 1, body.length + properties.length) ?? []
+            quota?.sends.admit(topic, body.length + properties.length) ?? []
         )
         if (waiting.length > 0) await Promise.all(waiting)
         return await storages.transact(brokerName, together)
@@ -211,7 +211,7 @@ export class AmqpGateway {
   #feed(origin: Origin, skipsUnmatched: boolean, more: Partial<FeedOptions> = {}): Feed {
     const { platform, logger } = this.#options
     const { clock } = platform
-    const options = { clock, logger, skipsUnmatched: skipsUnmatched, deliveriesMax: DELIVERIES_MAX }
+    const options = { clock, logger, skipsUnmatched, deliveriesMax: DELIVERIES_MAX }
     const memory = { deliveries: this.#engine.deliveries, needsBody: hasSectionsInBody }
     return new Feed(origin, { ...options, ...memory, groupOf, priorityOf, ...more })
   }

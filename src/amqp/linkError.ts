@@ -8,3 +8,11 @@ export class LinkError extends Error {
     this.condition = options.condition
   }
 }
+
+export function notFound(description: string): LinkError {
+  return new LinkError(description, { condition: 'amqp:not-found' })
+}
+
+export function inUseError(description: string): LinkError {
+  return new LinkError(description, { condition: 'amqp:resource-locked' })
+}

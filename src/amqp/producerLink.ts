@@ -6,7 +6,7 @@ import { type Address, addressOf } from './addresses.ts'
 import type { GatewayContext } from './context.ts'
 import type { FrameSocket } from './frames.ts'
 import { type Delivery, messages, type Receiver } from './library.ts'
-import { LinkError } from './linkError.ts'
+import { LinkError, notFound } from './linkError.ts'
 import { parseSentMessage, type SentMessage, storedProperties } from './message.ts'
 import type { SettlementBatcher } from './settling.ts'
 import type { AmqpTransactions, Transaction } from './transactions.ts'
@@ -87,7 +87,7 @@ export class ProducerLink {
     nowMs: number
   ): void {
     const address = addressOf(sent.to ?? '', null)
-    if (typeof address === 'string') throw new LinkError(address, { condition: 'amqp:not-found' })
+    if (typeof address === 'string') throw notFound(address)
     const done = this.#parts.permit(address).then(
       () => this.#store(delivery, transaction, sent, address, nowMs),
       (error: unknown) => this.#failed(delivery, transaction, error)
@@ -123,7 +123,7 @@ export class ProducerLink {
         return
       }
       // A message that waits keeps its credit, which slows the producer down.
-      const admitted = sends?.admit(rocketTopic, 1, body.length + message.properties.length) ?? null
+      const admitted = sends?.admit(rocketTopic, body.length + message.properties.length) ?? null
       if (admitted === null) send()
       else void admitted.then(send)
     } else {

@@ -1,6 +1,6 @@
 import { type ProtocolPermission, protocolPermissions } from '../access/index.ts'
 import { type Backend, TtlCache } from '../client/parts.ts'
-import { BoundedMap, type Clock, PeriodicTask, type Timer } from '../platform/index.ts'
+import { BoundedMap, type Clock, getOrInsert, PeriodicTask, type Timer } from '../platform/index.ts'
 import { AccessQuery, Enforcement, type QuotaLimits } from '../protocol/index.ts'
 import { Authorizers } from './authorizers.ts'
 
@@ -125,9 +125,7 @@ export class AccessCheck {
    */
   watch(user: string, watcher: AccessWatcher, since: number = this.#changes): void {
     if (since !== this.#changes) this.#pendingReviews.add(watcher)
-    const watchers = this.#watchers.get(user)
-    if (watchers === undefined) this.#watchers.set(user, new Set([watcher]))
-    else watchers.add(watcher)
+    getOrInsert(this.#watchers, user, () => new Set()).add(watcher)
   }
 
   unwatch(user: string, watcher: AccessWatcher): void {

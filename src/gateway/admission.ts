@@ -2,10 +2,12 @@ import {
   AnonymousConnections,
   type Clock,
   CONNECTIONS_FACTOR,
+  getOrInsert,
   type MemoryShare
 } from '../platform/index.ts'
 import type { QuotaLimits } from '../protocol/index.ts'
 import { type ClientConnection, ClientQuota } from './clientQuota.ts'
+import type { RateSources } from './sendThrottle.ts'
 
 /**
  * Time for which an account without connections keeps its rate limiter state, so that reconnecting
@@ -15,12 +17,9 @@ const KEPT_MS = 60_000
 
 /** Decides which connections a gateway or proxy keeps (docs/operating/quotas.md). */
 export class Admission {
-  readonly #clock: Clock
   readonly #max: number
   readonly #limitsOf: (account: string) => QuotaLimits
-  readonly #brokerGroups: () => number
-  /** Counts the messages that wait for a send rate. */
-  readonly #input: MemoryShare | undefined
+  readonly #sources: Omit<RateSources, 'limits'>
   readonly #anonymous = new AnonymousConnections<ClientConnection>()
   /** Identified connections and their quotas; null if they need no account. */
   readonly #identified = new Map<ClientConnection, ClientQuota | null>()
@@ -36,9 +35,7 @@ export class Admission {
     brokerGroups = (): number => 1,
     input?: MemoryShare
   ) {
-    this.#input = input
-    this.#brokerGroups = brokerGroups
-    this.#clock = clock
+    this.#sources = { clock, brokerGroups, input }
     this.#max = connectionsMax
     this.#limitsOf = limitsOf
   }
@@ -54,7 +51,7 @@ export class Admission {
       if (evicted === null) return false
       evicted.destroy()
     }
-    this.#anonymous.add(connection, address, this.#clock.monotonicMs())
+    this.#anonymous.add(connection, address, this.#sources.clock.monotonicMs())
     return true
   }
 
@@ -91,7 +88,7 @@ export class Admission {
     this.#identified.delete(connection)
     if (!quota) return
     quota.connections.delete(connection)
-    const nowMs = this.#clock.monotonicMs()
+    const nowMs = this.#sources.clock.monotonicMs()
     if (quota.connections.size === 0) this.#idle.set(quota.account, nowMs)
     for (const [account, sinceMs] of this.#idle) {
       if (nowMs - sinceMs < KEPT_MS) break
@@ -111,22 +108,14 @@ export class Admission {
 
   /** Closes the connections that have not authenticated within this time, ms. */
   expire(withinMs: number): void {
-    for (const connection of this.#anonymous.expire(this.#clock.monotonicMs() - withinMs))
+    for (const connection of this.#anonymous.expire(this.#sources.clock.monotonicMs() - withinMs))
       connection.destroy()
   }
 
   #getOrCreateQuota(account: string): ClientQuota {
-    const quota =
-      this.#accounts.get(account) ??
-      new ClientQuota(
-        account,
-        this.#clock,
-        () => this.#limitsOf(account),
-        this.#brokerGroups,
-        this.#input
-      )
-    this.#accounts.set(account, quota)
     this.#idle.delete(account)
-    return quota
+    const limits = (): QuotaLimits => this.#limitsOf(account)
+    const sources = { ...this.#sources, limits }
+    return getOrInsert(this.#accounts, account, () => new ClientQuota(account, sources))
   }
 }

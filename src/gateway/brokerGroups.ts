@@ -1,7 +1,12 @@
 import { NameServerAdmin } from '../client/index.ts'
 import { type Backend, ITSELF, TtlCache } from '../client/parts.ts'
-import type { GroupRecord } from '../protocol/index.ts'
+import { type GroupRecord, SystemTopic } from '../protocol/index.ts'
 
+/**
+ * A topic that every broker group has, used to find its leader. A message's own topic may have been
+ * deleted.
+ */
+export const ROUTE_TOPIC = SystemTopic.SELF_TEST
 /** Shortest interval between two queries of the name servers, ms. */
 const REFRESH_GAP_MS = 500
 

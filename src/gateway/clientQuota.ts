@@ -1,6 +1,5 @@
-import { type Clock, type MemoryShare, Rate } from '../platform/index.ts'
-import type { QuotaLimits } from '../protocol/index.ts'
-import { SendThrottle } from './sendThrottle.ts'
+import { Rate } from '../platform/index.ts'
+import { type RateSources, SendThrottle } from './sendThrottle.ts'
 
 /** Maximum interval between checks of a read limit, ms. */
 const RECHECK_MS = 1_000
@@ -24,21 +23,13 @@ export class ClientQuota {
   /** Whether the account has read more than its rate allows, and must receive no messages now. */
   isReadBlocked: boolean = false
   readonly sends: SendThrottle
-  readonly #clock: Clock
-  readonly #limits: () => QuotaLimits
+  readonly #sources: RateSources
   readonly #reads = new Rate()
 
-  constructor(
-    account: string,
-    clock: Clock,
-    limits: () => QuotaLimits,
-    brokerGroups: () => number,
-    input?: MemoryShare
-  ) {
-    this.sends = new SendThrottle(clock, limits, brokerGroups, input)
+  constructor(account: string, sources: RateSources) {
+    this.sends = new SendThrottle(sources)
     this.account = account
-    this.#clock = clock
-    this.#limits = limits
+    this.#sources = sources
   }
 
   /**
@@ -46,7 +37,8 @@ export class ClientQuota {
    * least 1. `messageBytes` is infinite if it is unknown.
    */
   sendWindow(max: number, messageBytes: number): number {
-    const { sendMessagesPerSecond = Number.POSITIVE_INFINITY, sendBytesPerSecond } = this.#limits()
+    const { sendMessagesPerSecond = Number.POSITIVE_INFINITY, sendBytesPerSecond } =
+      this.#sources.limits()
     const byBytes =
       sendBytesPerSecond === undefined
         ? Number.POSITIVE_INFINITY
@@ -57,21 +49,21 @@ export class ClientQuota {
 
   /** Counts bytes of messages that a client receives. */
   read(bytes: number): void {
-    if (this.#limits().readBytesPerSecond === undefined) return
+    if (this.#sources.limits().readBytesPerSecond === undefined) return
     const debtMs = this.#charge(bytes)
     if (debtMs > 0 && !this.isReadBlocked) this.#block(debtMs)
   }
 
   #charge(bytes: number): number {
-    const nowMs = this.#clock.monotonicMs()
-    this.#reads.limit(this.#limits().readBytesPerSecond ?? Number.POSITIVE_INFINITY)
+    const nowMs = this.#sources.clock.monotonicMs()
+    this.#reads.limit(this.#sources.limits().readBytesPerSecond ?? Number.POSITIVE_INFINITY)
     this.#reads.use(bytes, nowMs)
     return this.#reads.debtMs(nowMs)
   }
 
   #block(debtMs: number): void {
     this.isReadBlocked = true
-    this.#clock.after(Math.min(debtMs, RECHECK_MS), () => this.#unblock())
+    this.#sources.clock.after(Math.min(debtMs, RECHECK_MS), () => this.#unblock())
   }
 
   #unblock(): void {

@@ -1,5 +1,4 @@
 import {
-  type Backend,
   ClientInstance,
   GatewayHome,
   ITSELF,
@@ -45,7 +44,7 @@ export interface GatewayOptions<Settings extends GatewaySettings = GatewaySettin
  * to use it.
  */
 export class Engine {
-  readonly backend: Backend
+  readonly backend: ClientInstance
   /** null if the gateway has no account: the brokers have no access control then. */
   readonly check: AccessCheck | null
   readonly routes: Routes
@@ -57,7 +56,6 @@ export class Engine {
   readonly inputs: Inputs
   readonly outputs: Outputs
   readonly deliveries: SharedBytes
-  readonly #client: ClientInstance
   readonly #settings: GatewaySettings
   readonly #topic: string
   #storages: GatewayStorages | null = null
@@ -86,7 +84,6 @@ export class Engine {
       home: () => new GatewayHome(backend, topic).recorded()
     })
     this.backend = backend
-    this.#client = backend
     this.check = accessKey === undefined ? null : new AccessCheck(backend, true)
     this.routes = new Routes(backend)
     this.pops = new GatewayPops(backend)
@@ -165,6 +162,6 @@ export class Engine {
     await this.pops.settled()
     this.#storages?.close()
     this.check?.close()
-    await this.#client.close()
+    await this.backend.close()
   }
 }

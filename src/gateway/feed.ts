@@ -1,6 +1,7 @@
 import type { ReceivedMessage } from '../client/index.ts'
 import { LEADER_WITHIN_MS } from '../client/parts.ts'
 import {
+  addToCount,
   type Clock,
   type Logger,
   LogOnce,
@@ -253,15 +254,10 @@ export class Feed {
     const pauseMs = pausesMs[Math.min(item.failures, pausesMs.length) - 1] ?? 0
     if (pauseMs === 0) return
     const { group } = item
-    const countGroup = (more: number): void => {
-      const count = (this.#pausedGroups.get(group) ?? 0) + more
-      if (count > 0 && group !== null) this.#pausedGroups.set(group, count)
-      else this.#pausedGroups.delete(group)
-    }
-    countGroup(1)
+    if (group !== null) addToCount(this.#pausedGroups, group, 1)
     const onBackoffEnd = (): void => {
       this.#paused.delete(item)
-      countGroup(-1)
+      if (group !== null) addToCount(this.#pausedGroups, group, -1)
       this.#restamp(each => each === item || (group !== null && each.group === group))
       this.offer()
     }

@@ -226,12 +226,13 @@ export class GroupOrigin implements Origin, LeaseHolder {
   }
 
   accepted(item: Item): void {
-    this.#pops.acknowledge(this.#member, this.forwarded(item))
+    this.#pops.leases.acknowledge(deliveryOf(this.#member, this.forwarded(item)))
   }
 
   released(item: Item): void {
     const failures = item.failures - item.message.reconsumeTimes
-    this.#pops.release(this.#member, this.forwarded(item), REDELIVERY_DELAY_MS, failures)
+    const delivery = deliveryOf(this.#member, this.forwarded(item))
+    this.#pops.leases.release(delivery, { delayMs: REDELIVERY_DELAY_MS, failures })
   }
 
   dead(item: Item): void {

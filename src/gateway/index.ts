@@ -27,6 +27,7 @@ export {
 } from './access.ts'
 export { Admission } from './admission.ts'
 export type { ClientQuota } from './clientQuota.ts'
+export { sendToDeadLetters } from './deadLetters.ts'
 export { Engine, type GatewayOptions, NO_HOST } from './engine.ts'
 export {
   type Consumer,
@@ -48,7 +49,7 @@ export { pullAgain, ReadingOrigin, Tails } from './readingOrigin.ts'
 export type { StoreRejection } from './rejections.ts'
 export { type Added, type FollowedTopic, Routes } from './routes.ts'
 export { SessionShares } from './sessionShares.ts'
-export { gatewaySettingsSchema, parseSettings, portSetting } from './settings.ts'
+export { gatewaySettingsSchema, parseSettings, portSetting, validated } from './settings.ts'
 export {
   type AtomicBatch,
   type DedupMode,

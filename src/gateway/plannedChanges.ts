@@ -1,4 +1,4 @@
-import type { Clock } from '../platform/index.ts'
+import { addToCount, type Clock } from '../platform/index.ts'
 
 /** An account's changes need no query while they have this many bytes together. */
 const UNCHECKED_LENGTH_MAX = 128 * 1024
@@ -32,24 +32,17 @@ export class PlannedChanges {
       this.#lengths.clear()
       this.#clearedMs = nowMs
     }
-    const total = this.#add(account, length)
+    const total = addToCount(this.#lengths, account, length)
     if (total <= UNCHECKED_LENGTH_MAX && !this.#overQuota.has(account)) return true
     const isAllowed = await this.#query(account, total)
-    if (!isAllowed) this.#add(account, -length)
+    if (!isAllowed) addToCount(this.#lengths, account, -length)
     return isAllowed
   }
 
   /** Records the brokers' response to a change of this length, which is 0 for a query. */
   responded(account: string, length: number, isOverQuota: boolean): void {
-    this.#add(account, -length)
+    addToCount(this.#lengths, account, -length)
     if (isOverQuota) this.#overQuota.add(account)
     else this.#overQuota.delete(account)
-  }
-
-  #add(account: string, length: number): number {
-    const total = (this.#lengths.get(account) ?? 0) + length
-    if (total > 0) this.#lengths.set(account, total)
-    else this.#lengths.delete(account)
-    return total
   }
 }

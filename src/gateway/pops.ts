@@ -24,13 +24,9 @@ import {
   withFailoverRetries
 } from '../client/parts.ts'
 import { type Clock, endOfTick, reasonOf, type Timer } from '../platform/index.ts'
-import {
-  encodeGatewayStore,
-  GatewayHead,
-  RequestCode,
-  ResponseCode,
-  SystemTopic
-} from '../protocol/index.ts'
+import { encodeGatewayStore, GatewayHead, RequestCode, ResponseCode } from '../protocol/index.ts'
+import { ROUTE_TOPIC } from './brokerGroups.ts'
+import { sendToDeadLetters } from './deadLetters.ts'
 import { startOffsetOf } from './tail.ts'
 
 /** Time after which a message that is neither acknowledged nor renewed is redelivered, ms. */
@@ -55,11 +51,6 @@ export const RENEW_MS = 20_000
 const RETRY_WITHIN_MS = 10_000
 /** Interval of the gateway's heartbeats to brokers while it holds messages from them, ms. */
 const REPORT_MS = 1_000
-/**
- * A topic that every broker group has, used to find its leader. A message's own topic may have been
- * deleted.
- */
-const ROUTE_TOPIC = SystemTopic.SELF_TEST
 
 /** A topic on one broker group, and whether it is read by key. */
 export interface Target extends PopTarget {
@@ -299,46 +290,18 @@ export class GatewayPops {
     this.#reporting = null
   }
 
-  /** Acknowledges the message in the next batch. */
-  acknowledge(member: Member, message: PoppedMessage): void {
-    this.leases.acknowledge(deliveryOf(member, message))
-  }
-
-  /**
-   * Releases the message for redelivery after `delayMs`, adding `failures` to its delivery count.
-   */
-  release(member: Member, message: PoppedMessage, delayMs: number, failures: number): void {
-    this.leases.release(deliveryOf(member, message), { delayMs, failures })
-  }
-
   /** Dead-letters the message. */
   deadLetter(member: Member, message: PoppedMessage): void {
-    const { topic, queue, commitLogOffset, messageId } = message
-    const { group, user } = member
-    const deadLettering = withFailoverRetries(
-      this.#backend,
-      ROUTE_TOPIC,
-      RETRY_WITHIN_MS,
-      async () => {
-        const address = await this.#backend.leader(ROUTE_TOPIC, queue.brokerName)
-        await this.#backend
-          .actingFor(user)
-          .caller.request(address, RequestCode.CONSUMER_SEND_MSG_BACK, {
-            offset: commitLogOffset,
-            group,
-            // This level makes the broker dead-letter it.
-            delayLevel: -1,
-            originMsgId: messageId,
-            originTopic: topic,
-            unitMode: false,
-            maxReconsumeTimes: 0,
-            extraInfo: message.handle,
-            bname: queue.brokerName
-          })
-        this.#backend.logger.warn('LMQ6105: A message was dead-lettered', { group, messageId })
-        this.acknowledge(member, message)
-      }
-    )
+    const { commitLogOffset, messageId } = message
+    const { group } = member
+    const delivery = deliveryOf(member, message)
+    const store = async (): Promise<void> => {
+      const address = await this.#backend.leader(ROUTE_TOPIC, delivery.brokerName)
+      await sendToDeadLetters(this.#backend, address, { ...delivery, commitLogOffset, messageId })
+      this.#backend.logger.warn('LMQ6105: A message was dead-lettered', { group, messageId })
+      this.leases.acknowledge(delivery)
+    }
+    const deadLettering = withFailoverRetries(this.#backend, ROUTE_TOPIC, RETRY_WITHIN_MS, store)
     this.#trackInFlight(
       deadLettering.catch((error: unknown) =>
         this.#backend.logger.info('Messages may be redelivered', { group, reason: reasonOf(error) })

@@ -56,16 +56,11 @@ export class Routes {
    */
   follow(topic: string, found: OnAdded, createdMs: number | null = null): FollowedTopic {
     const others = this.#followed.get(topic) ?? new Set()
-    const followed: FollowedTopic = new FollowedTopic(
-      this.#backend,
-      topic,
-      found,
-      createdMs,
-      () => {
-        if (others.delete(followed) && others.size === 0) this.#followed.delete(topic)
-        if (this.#followed.size === 0) this.#poll.cancel()
-      }
-    )
+    const unregister = (): void => {
+      if (others.delete(followed) && others.size === 0) this.#followed.delete(topic)
+      if (this.#followed.size === 0) this.#poll.cancel()
+    }
+    const followed = new FollowedTopic(this.#backend, topic, found, createdMs, unregister)
     this.#followed.set(topic, others.add(followed))
     if (!this.#poll.isScheduled) this.#poll.every(POLL_MS)
     return followed

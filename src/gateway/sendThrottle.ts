@@ -16,8 +16,17 @@ const EXTRA_BYTES = 200
 /** Maximum interval between checks of the limits, which may change, ms. */
 const RECHECK_MS = 1_000
 
+/** What the rates of one account depend on. */
+export interface RateSources {
+  readonly clock: Clock
+  limits(): QuotaLimits
+  /** Returns how many there are. Each has a quota of its own. */
+  brokerGroups(): number
+  /** Counts the messages that wait for a send rate. */
+  readonly input?: MemoryShare | undefined
+}
+
 interface Waiting {
-  readonly messages: number
   readonly bytes: number
   pass(): void
 }
@@ -37,10 +46,7 @@ interface WaitQueue {
  * that request small.
  */
 export class SendThrottle {
-  readonly #clock: Clock
-  readonly #limits: () => QuotaLimits
-  readonly #brokerGroups: () => number
-  readonly #input: MemoryShare | undefined
+  readonly #sources: RateSources
   readonly #messages = new FairRate()
   readonly #bytes = new FairRate()
   readonly #queues = new Map<string, WaitQueue>()
@@ -49,16 +55,8 @@ export class SendThrottle {
   #waitingBytes = 0
   #isStopped: boolean = false
 
-  constructor(
-    clock: Clock,
-    limits: () => QuotaLimits,
-    brokerGroups: () => number,
-    input?: MemoryShare
-  ) {
-    this.#input = input
-    this.#clock = clock
-    this.#limits = limits
-    this.#brokerGroups = brokerGroups
+  constructor(sources: RateSources) {
+    this.#sources = sources
   }
 
   get hasWaiting(): boolean {
@@ -70,21 +68,21 @@ export class SendThrottle {
     const bytes = this.#waitingBytes
     return (
       bytes > WAITING_BYTES_MAX ||
-      (bytes > WAITING_BYTES_MIN && this.#input?.admits(bytes) === false)
+      (bytes > WAITING_BYTES_MIN && this.#sources.input?.admits(bytes) === false)
     )
   }
 
-  /** Counts messages. Returns null if they may be stored now, else resolves when they may. */
-  admit(topic: string, messages: number, contentBytes: number): Promise<void> | null {
+  /** Counts a message. Returns null if it may be stored now, else resolves when it may. */
+  admit(topic: string, contentBytes: number): Promise<void> | null {
     const isLimited = this.#applyLimits()
     if ((!isLimited && this.#queues.size === 0) || this.#isStopped) return null
-    const bytes = contentBytes + messages * EXTRA_BYTES
-    if (!this.#queues.has(topic) && this.#take(topic, messages, bytes) === 0) return null
+    const bytes = contentBytes + EXTRA_BYTES
+    if (!this.#queues.has(topic) && this.#take(topic, bytes) === 0) return null
     const queue = this.#queueOf(topic)
     this.#waitingBytes += bytes
-    this.#input?.forceAcquire(bytes)
+    this.#sources.input?.forceAcquire(bytes)
     return new Promise(pass => {
-      queue.waiting.add({ messages, bytes, pass })
+      queue.waiting.add({ bytes, pass })
       if (queue.timer === null) this.#advance(topic, queue)
     })
   }
@@ -94,7 +92,7 @@ export class SendThrottle {
     if (this.#isStopped) return
     this.#applyLimits()
     const queue = this.#queueOf(topic)
-    queue.untilMs = Math.max(queue.untilMs, this.#clock.monotonicMs() + ms)
+    queue.untilMs = Math.max(queue.untilMs, this.#sources.clock.monotonicMs() + ms)
     if (queue.timer === null) this.#advance(topic, queue)
   }
 
@@ -106,7 +104,7 @@ export class SendThrottle {
       for (const { pass } of waiting) pass()
     }
     this.#queues.clear()
-    this.#input?.release(this.#waitingBytes)
+    this.#sources.input?.release(this.#waitingBytes)
     this.#waitingBytes = 0
   }
 
@@ -117,37 +115,37 @@ export class SendThrottle {
   /** Lets the messages pass whose time has come. */
   #advance(topic: string, queue: WaitQueue): void {
     this.#applyLimits()
-    let waitMs = Math.max(0, queue.untilMs - this.#clock.monotonicMs())
+    let waitMs = Math.max(0, queue.untilMs - this.#sources.clock.monotonicMs())
     for (const next of queue.waiting) {
-      waitMs ||= this.#take(topic, next.messages, next.bytes)
+      waitMs ||= this.#take(topic, next.bytes)
       if (waitMs > 0) break
       queue.waiting.delete(next)
       this.#waitingBytes -= next.bytes
-      this.#input?.release(next.bytes)
+      this.#sources.input?.release(next.bytes)
       next.pass()
     }
     const delayMs = Math.min(Math.ceil(waitMs), RECHECK_MS)
     if (waitMs === 0) this.#queues.delete(topic)
-    else queue.timer = this.#clock.after(delayMs, () => this.#advance(topic, queue))
+    else queue.timer = this.#sources.clock.after(delayMs, () => this.#advance(topic, queue))
   }
 
-  /** Counts messages and returns 0, or returns the time until the rates allow them, ms. */
-  #take(topic: string, messages: number, bytes: number): number {
-    const nowMs = this.#clock.monotonicMs()
+  /** Counts a message and returns 0, or returns the time until the rates allow it, ms. */
+  #take(topic: string, bytes: number): number {
+    const nowMs = this.#sources.clock.monotonicMs()
     const waitMs = Math.max(
-      this.#messages.waitMs(topic, nowMs, messages),
+      this.#messages.waitMs(topic, nowMs, 1),
       this.#bytes.waitMs(topic, nowMs, bytes)
     )
     if (waitMs > 0) return waitMs
-    this.#messages.useFor(topic, messages, nowMs)
+    this.#messages.useFor(topic, 1, nowMs)
     this.#bytes.useFor(topic, bytes, nowMs)
     return 0
   }
 
   /** Returns whether a rate is limited. A change ends all throttling, as it does at the brokers. */
   #applyLimits(): boolean {
-    const limits = this.#limits()
-    const groups = this.#brokerGroups()
+    const limits = this.#sources.limits()
+    const groups = this.#sources.brokerGroups()
     const messages = groups * (limits.sendMessagesPerSecond ?? Number.POSITIVE_INFINITY)
     const bytes = groups * (limits.sendBytesPerSecond ?? Number.POSITIVE_INFINITY)
     if (messages !== this.#applied.messages || bytes !== this.#applied.bytes) {

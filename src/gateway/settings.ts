@@ -31,11 +31,17 @@ export function parseSettings<Schema extends z.ZodObject>(
   text: string
 ): { settings: z.output<Schema>; others: readonly (readonly [string, string])[] } {
   const { entries } = parsePropertiesFile(text)
-  const read = schema.safeParse(Object.fromEntries(entries))
-  if (!read.success) {
-    const [issue] = read.error.issues
-    throw new Error(`${issue?.path.join('.') || 'it'}: ${issue?.message}`)
-  }
   const others = [...entries].filter(([key]) => !Object.hasOwn(schema.shape, key))
-  return { settings: read.data, others }
+  return { settings: validated(schema, Object.fromEntries(entries)), others }
+}
+
+/** Returns the settings with their defaults. Throws an Error that names the first invalid key. */
+export function validated<Schema extends z.ZodType>(
+  schema: Schema,
+  raw: unknown
+): z.output<Schema> {
+  const read = schema.safeParse(raw)
+  if (read.success) return read.data
+  const [issue] = read.error.issues
+  throw new Error(`${issue?.path.join('.') || 'it'}: ${issue?.message}`)
 }

@@ -14,9 +14,9 @@ import {
   GatewayStored,
   GatewayValues,
   RequestCode,
-  ResponseCode,
-  SystemTopic
+  ResponseCode
 } from '../protocol/index.ts'
+import { ROUTE_TOPIC } from './brokerGroups.ts'
 import { PlannedChanges } from './plannedChanges.ts'
 import { FOREIGN, GONE, type StoreRejection, TOO_LARGE } from './rejections.ts'
 
@@ -29,8 +29,6 @@ const BODY_BYTES_MAX = 15 * 1024 * 1024
 const KEYS_PER_READ = 500
 /** Pages that are read at the same time. Each may have a value of the largest size. */
 const PAGE_READS_MAX = 4
-/** Every broker group has it, so that its route names all leaders. */
-const ROUTE_TOPIC = SystemTopic.SELF_TEST
 /** Memory of waiting messages beyond which more would not speed up their storing, bytes. */
 const PENDING_BYTES_MAX = 32 * 1024 * 1024
 /** Memory of the objects of a waiting message, bytes. */
@@ -128,7 +126,6 @@ export class GatewayStorage {
   #possibleDuplicates = 0
   #isSending: boolean = false
   #isChanging: boolean = false
-  #isReading: boolean = false
   readonly #warnings: LogThrottle
   #closed: boolean = false
   /** Keys of values that are being removed, by namespace and key. */
@@ -256,10 +253,8 @@ export class GatewayStorage {
   /** Resolves to a value; undefined if there is none. */
   read(space: string, key: string): Promise<string | undefined> {
     return new Promise(resolve => {
-      this.#reading.push({ space, key, resolve })
-      if (this.#isReading) return
-      this.#isReading = true
-      this.#begin(() => this.#readWaiting())
+      // A read stays in the list until it is resolved, so any other one has begun the loop.
+      if (this.#reading.push({ space, key, resolve }) === 1) this.#begin(() => this.#readWaiting())
     })
   }
 
@@ -326,7 +321,6 @@ export class GatewayStorage {
       this.#reading = this.#reading.filter(each => !resolved.has(each))
       for (const { key, resolve } of resolved) resolve(found.get(key))
     }
-    this.#isReading = false
   }
 
   async #readPart(query: Partial<GatewayQuery>): Promise<GatewayValues> {

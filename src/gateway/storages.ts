@@ -16,8 +16,8 @@ import {
   waitAtMost
 } from '../client/parts.ts'
 import { reasonOf, type Timer } from '../platform/index.ts'
-import { ResponseCode, SystemTopic } from '../protocol/index.ts'
-import { BrokerGroups } from './brokerGroups.ts'
+import { ResponseCode } from '../protocol/index.ts'
+import { BrokerGroups, ROUTE_TOPIC } from './brokerGroups.ts'
 import { type Pausable, PauseCause } from './memory/pauses.ts'
 import type { StoreRejection } from './rejections.ts'
 import { type AtomicBatch, GatewayStorage, type Placement } from './storage.ts'
@@ -25,8 +25,6 @@ import { type AtomicBatch, GatewayStorage, type Placement } from './storage.ts'
 const ROUTE_POLL_MS = 100
 /** Number of polls for a first broker between two warnings. */
 const POLLS_PER_WARNING = 100
-/** Every broker group has it. */
-const ROUTE_TOPIC = SystemTopic.SELF_TEST
 const HOME_QUEUES = 4
 /** Timeout for a broker group to report whether it supports gateways, ms. */
 const PROBE_WITHIN_MS = 1_000

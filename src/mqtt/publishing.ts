@@ -78,7 +78,7 @@ export class Publishing {
       this.#logRejection(Reason.QUOTA_EXCEEDED, packet.topic, 'too many messages wait for a quota')
       return this.#reject(packet.messageId ?? 0, packet.qos, Reason.QUOTA_EXCEEDED)
     }
-    const admitted = sends?.admit(to.rocketTopic, 1, packet.length ?? packet.payload.length) ?? null
+    const admitted = sends?.admit(to.rocketTopic, packet.length ?? packet.payload.length) ?? null
     return admitted === null
       ? this.#store(packet, to)
       : admitted.then(() => this.#store(packet, to))
@@ -111,11 +111,11 @@ export class Publishing {
   }
 
   #store(packet: IPublishPacket, to: Destination): void {
-    const { publisher } = this.#gateway
+    const { storages } = this.#gateway
     const { session } = this.#connected
     const { qos, messageId: id = 0 } = packet
-    const { storage } = publisher.locate(to)
-    if (storage.isFull) this.#gateway.storages.pauseUntilStored(this.#connection, storage)
+    const { storage } = storages.locate(to.rocketTopic, to.hash)
+    if (storage.isFull) storages.pauseUntilStored(this.#connection, storage)
     if (qos === 0) {
       this.#send(packet, to, [], null)
       return

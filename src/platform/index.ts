@@ -1,4 +1,5 @@
 export type { Clock, Timer } from './clock.ts'
+export { addToCount } from './collections/addToCount.ts'
 export { type Blocks, collectedBlocks, ReusedBlocks } from './collections/blocks.ts'
 export { BoundedMap } from './collections/boundedMap.ts'
 export { extended } from './collections/extended.ts'

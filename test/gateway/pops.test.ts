@@ -3,6 +3,7 @@ import t from 'tap'
 import { ClientError } from '../../src/client/index.ts'
 import type { ClientInstance, PoppedMessage } from '../../src/client/parts.ts'
 import { GatewayPops } from '../../src/gateway/index.ts'
+import { deliveryOf } from '../../src/gateway/pops.ts'
 import { silentLogger, type Timer } from '../../src/platform/index.ts'
 import {
   BatchAckMessageRequestBody,
@@ -92,8 +93,8 @@ t.test('after a leader has fallen silent, the next one hears that the gateway li
 
 t.test('shutdown waits for the outcome of messages of all groups', async t => {
   const { asked, pops } = brokers()
-  pops.acknowledge({ group: 'one', user: '' }, popped(1))
-  pops.acknowledge({ group: 'two', user: '' }, popped(2))
+  pops.leases.acknowledge(deliveryOf({ group: 'one', user: '' }, popped(1)))
+  pops.leases.acknowledge(deliveryOf({ group: 'two', user: '' }, popped(2)))
   pops.deadLetter({ group: 'one', user: '' }, popped(3))
   let isSettled = false
   const settled = pops.settled().then(() => {

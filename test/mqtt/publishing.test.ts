@@ -11,13 +11,14 @@ t.test('rejected topics do not let a client send more than it may', async t => {
   const waiting: StoreWaiter[] = []
   const publisher = {
     prepare: () => null,
-    locate: () => ({ storage: { isFull: false } }),
     publish: (...args: unknown[]) => waiting.push(args.at(-1) as StoreWaiter)
   }
   const settings = { receiveMaximum: 2, topicAliasMaximum: 0 }
   const output: unknown[] = []
   const logger = { warn: (_: string, fields: object) => output.push(fields) }
-  const gateway = { publisher, settings, logger, access: { publishRejection: () => null } }
+  const storages = { locate: () => ({ storage: { isFull: false } }) }
+  const access = { publishRejection: () => null }
+  const gateway = { publisher, storages, settings, logger, access }
   const calls: string[] = []
   const connection = {
     version: 5,

@@ -1,4 +1,5 @@
 import type { ReceivedMessage } from '../../client/index.ts'
+import { addToCount } from '../../platform/index.ts'
 import type { Item } from '../origin.ts'
 import type { SharedBytes } from './sharedBytes.ts'
 
@@ -98,8 +99,8 @@ export class FeedMemory {
   assign(item: Item, holder: object | null): void {
     const charge = this.#charges.get(item)
     if (charge === undefined) return
-    if (charge.holder !== null) this.#count(charge.holder, -charge.bytes)
-    if (holder !== null) this.#count(holder, charge.bytes)
+    if (charge.holder !== null) addToCount(this.#bytesByHolder, charge.holder, -charge.bytes)
+    if (holder !== null) addToCount(this.#bytesByHolder, holder, charge.bytes)
     charge.holder = holder
   }
 
@@ -128,12 +129,6 @@ export class FeedMemory {
 
   #isEvictable(message: ReceivedMessage): boolean {
     return message.body.length > SMALL_BODY_BYTES && !this.#needsBody(message)
-  }
-
-  #count(holder: object, moreBytes: number): void {
-    const bytes = (this.#bytesByHolder.get(holder) ?? 0) + moreBytes
-    if (bytes > 0) this.#bytesByHolder.set(holder, bytes)
-    else this.#bytesByHolder.delete(holder)
   }
 
   #retainBody({ message: { body } }: Item, charge: Charge): void {

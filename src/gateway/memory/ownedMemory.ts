@@ -1,4 +1,4 @@
-import type { MemoryShare } from '../../platform/index.ts'
+import { addToCount, type MemoryShare } from '../../platform/index.ts'
 
 /**
  * An owner may use this many times the free memory. A single one gets 80 %, because a whole fleet
@@ -27,9 +27,7 @@ export class OwnedMemory {
 
   /** Adds bytes, or removes them if negative. Returns whether the owner is within its limit. */
   add(owner: object | string, bytes: number): boolean {
-    const heldBytes = (this.#byOwner.get(owner) ?? 0) + bytes
-    if (heldBytes > 0) this.#byOwner.set(owner, heldBytes)
-    else this.#byOwner.delete(owner)
+    addToCount(this.#byOwner, owner, bytes)
     if (bytes > 0) this.#share.forceAcquire(bytes)
     else this.#share.release(-bytes)
     return this.fits(owner, 0)
