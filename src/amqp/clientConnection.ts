@@ -30,7 +30,7 @@ import {
   type Sender,
   type Terminus
 } from './library.ts'
-import { LinkError } from './linkError.ts'
+import { inUseError, LinkError, notFound } from './linkError.ts'
 import { ProducerLink } from './producerLink.ts'
 import { parseSelector } from './selector.ts'
 import { distance, useSerialNumbers } from './serialNumbers.ts'
@@ -335,14 +335,8 @@ export class ClientConnection {
     } catch (error) {
       throw new LinkError(reasonOf(error), { condition: 'amqp:invalid-field', cause: error })
     }
-    const { feed, leave } = await this.#feedFor(
-      sender,
-      source,
-      address,
-      capabilities,
-      key,
-      selector
-    )
+    const isShared = capabilities.includes('shared')
+    const { feed, leave } = await this.#feedFor(sender, source, address, isShared, key, selector)
     const consumer = new ConsumerLink(sender, {
       feed,
       selector,
@@ -351,10 +345,7 @@ export class ClientConnection {
       destination: { address: address.text, isTopic: address.isTopic },
       transactions: this.#transactions,
       clock: this.#context.clock,
-      isBackpressured: () => this.#socket.isBackpressured,
-      hasOutput: () => this.#socket.hasOutput,
-      hasMemory: bytes => this.#socket.hasMemory(bytes),
-      onRead: bytes => this.#socket.quota?.read(bytes)
+      socket: this.#socket
     })
     try {
       await feed.opened
@@ -375,7 +366,7 @@ export class ClientConnection {
     sender: Sender,
     source: Terminus,
     address: Address,
-    capabilities: readonly string[],
+    isShared: boolean,
     key: string,
     selector: string
   ): Promise<FeedMembership> {
@@ -397,7 +388,6 @@ export class ClientConnection {
       return this.#context.queue(rocketTopic, this.#access.user)
     }
     const isDurable = (source.durable ?? 0) > 0
-    const isShared = capabilities.includes('shared')
     if (!isDurable && !isShared) return own(() => this.#context.reading(all, true))
     // A group reads the whole RocketMQ topic, with the temporary destinations of all users.
     if (tag !== null)
@@ -409,9 +399,7 @@ export class ClientConnection {
     )
     if (!isShared && taken.feed.consumers.size > 0) {
       taken.leave(true)
-      throw new LinkError(`the subscription ${sender.local.attach.name} has a consumer`, {
-        condition: 'amqp:resource-locked'
-      })
+      throw inUseError(`the subscription ${sender.local.attach.name} has a consumer`)
     }
     return taken
   }
@@ -464,8 +452,4 @@ export class ClientConnection {
       left.leave(link.is_closed())
     })
   }
-}
-
-function notFound(description: string): LinkError {
-  return new LinkError(description, { condition: 'amqp:not-found' })
 }

@@ -1,6 +1,7 @@
 import type { ReceivedMessage } from '../client/index.ts'
 import type { Consumer, Feed, Item } from '../gateway/index.ts'
 import type { Clock } from '../platform/index.ts'
+import type { FrameSocket } from './frames.ts'
 import { type Delivery, OtherOutcome, type Sender } from './library.ts'
 import { type Destination, encodeMessage, isExpired, lookupOf } from './message.ts'
 import type { parseSelector } from './selector.ts'
@@ -21,14 +22,7 @@ export interface ConsumerParts {
   readonly ownHost: string | null
   readonly transactions: AmqpTransactions
   readonly clock: Clock
-  /** Whether the client is backpressured, and receives no more messages for now. */
-  readonly isBackpressured: () => boolean
-  /** Whether the client has not read all that was sent. */
-  readonly hasOutput: () => boolean
-  /** See `Consumer.hasMemory`. */
-  readonly hasMemory: (bytes: number) => boolean
-  /** Counts the bytes of a delivered message. */
-  readonly onRead: (bytes: number) => void
+  readonly socket: FrameSocket
 }
 
 /** Delivers a feed's messages to one client's consumer. */
@@ -56,11 +50,11 @@ export class ConsumerLink implements Consumer {
   }
 
   get isReady(): boolean {
-    return this.#hasCredit && !this.#parts.isBackpressured() && this.#sender.sendable()
+    return this.#hasCredit && !this.#parts.socket.isBackpressured && this.#sender.sendable()
   }
 
   get isSending(): boolean {
-    return this.#hasCredit && this.#parts.hasOutput()
+    return this.#hasCredit && this.#parts.socket.hasOutput
   }
 
   get #hasCredit(): boolean {
@@ -96,7 +90,7 @@ export class ConsumerLink implements Consumer {
   }
 
   hasMemory(bytes: number): boolean {
-    return this.#parts.hasMemory(bytes)
+    return this.#parts.socket.hasMemory(bytes)
   }
 
   take(item: Item): void {
@@ -108,7 +102,7 @@ export class ConsumerLink implements Consumer {
     }
     const bytes = encodeMessage(item.message, destination, item.failures, nowMs)
     const delivery = this.#sender.send(bytes, this.#newTag(), 0)
-    this.#parts.onRead(bytes.length)
+    this.#parts.socket.quota?.read(bytes.length)
     this.#queued.push(delivery.id)
     if (this.#sender.snd_settle_mode === PRE_SETTLED) feed.accepted(item)
     else this.#unsettled.set(delivery, item)

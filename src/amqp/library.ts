@@ -13,7 +13,6 @@ checkLibrary()
 
 /** An encoded value with its type. */
 export interface Typed {
-  readonly type?: { readonly typecode: number }
   readonly value: unknown
   readonly descriptor?: { readonly value: unknown }
 }
@@ -54,19 +53,13 @@ export interface Terminus {
   readonly encoded: Typed
 }
 
-/** State of a delivery, as the peer reported it. */
-export type Outcome = { readonly [field: string]: unknown } & object
-
 export interface Delivery {
   readonly id: number
-  readonly link: Link
-  readonly settled: boolean
   readonly remote_state: unknown
   update(settled: boolean, state?: Typed): void
 }
 
 export interface Link extends EventEmitter {
-  readonly name: string
   readonly session: AmqpSession
   readonly connection: AmqpConnection
   readonly source: Terminus | null
@@ -79,12 +72,10 @@ export interface Link extends EventEmitter {
       source: unknown
       target: unknown
       snd_settle_mode: number
-      max_message_size?: number
     }
   }
   credit: number
   delivery_count: number
-  readonly error: { readonly condition: string } | undefined
   /** Fields of the peer's `detach`. */
   readonly remote: { readonly detach?: { readonly closed: boolean | null } }
   readonly state: { mark(): unknown }
@@ -147,15 +138,13 @@ interface Transfer {
 interface Incoming {
   next_transfer_id: number
   next_delivery_id: number | undefined
-  update(delivery: Delivery, settled: boolean, state: Typed | undefined): void
 }
 
 export interface AmqpSession extends EventEmitter {
-  readonly connection: AmqpConnection
   readonly local: { readonly channel: number }
   readonly links: Readonly<Record<string, Link>>
-  create_sender(name: string, options?: object): Sender
-  create_receiver(name: string, options?: object): Receiver
+  create_sender(name: string): Sender
+  create_receiver(name: string): Receiver
   remove_link(link: Link): void
   remove(): void
   close(error: { condition: string; description: string }): void
@@ -183,7 +172,6 @@ export interface AmqpConnection extends EventEmitter {
   on_open(frame: Frame): void
   on_begin(frame: Frame): void
   accept(socket: EventEmitter): AmqpConnection
-  is_open(): boolean
   close(error?: { condition: string; description: string }): void
   /** Writes the pending frames. */
   output(): void
@@ -192,14 +180,12 @@ export interface AmqpConnection extends EventEmitter {
 }
 
 export interface Context {
-  readonly connection: AmqpConnection
   readonly session: AmqpSession
   readonly sender: Sender
   readonly receiver: Receiver
   readonly delivery: Delivery
   /** Encoded. */
   readonly message: Buffer
-  readonly error?: Error
 }
 
 /** Constructors of the server's side of authentication, by mechanism. */
@@ -228,8 +214,7 @@ const library = rhea as unknown as Container & {
   sasl: { server_mechanisms(): Mechanisms }
 }
 
-export const { types, message: messages } = library
-export const { sasl } = library
+export const { types, message: messages, sasl } = library
 /** A message format that `rhea` does not decode. Decoding would lose the types of numbers. */
 export const FORMAT_ENCODED = 1
 export const createContainer = (options: object): Container => library.create_container(options)
@@ -247,11 +232,9 @@ export const Descriptor = {
 
 /** An outcome that is not one of the four for messages. */
 export class OtherOutcome {
-  readonly descriptor: number
   readonly fields: readonly unknown[]
 
-  constructor({ descriptor, value }: Typed) {
-    this.descriptor = Number(descriptor?.value)
+  constructor({ value }: Typed) {
     this.fields = Array.isArray(value) ? value.map(field => types.unwrap(field)) : []
   }
 }

@@ -9,7 +9,7 @@ import {
 } from '../protocol/index.ts'
 import { messages, type Typed, types } from './library.ts'
 import { decode, type Part, partsOf, Section } from './sections.ts'
-import type { Value } from './selector.ts'
+import type { Lookup, Value } from './selector.ts'
 import { MessageError, simpleFieldsAt } from './values.ts'
 
 const BINARIES: ReadonlySet<number> = new Set([0xa0, 0xb0])
@@ -318,8 +318,6 @@ function foreignProperties({ properties }: ReceivedMessage): Record<string, stri
     name === MessageProperty.KEYS || !RESERVED_PROPERTIES.has(name)
   return Object.fromEntries([...properties].filter(([name]) => isShown(name)))
 }
-
-type Lookup = (name: string) => Value
 
 /**
  * Values that were looked up, because the selectors of many consumers inspect a buffered message.

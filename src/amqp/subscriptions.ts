@@ -16,7 +16,7 @@ import {
 } from '../protocol/index.ts'
 import { OVER_QUOTA, UNAUTHORIZED } from './access.ts'
 import { subscriptionGroup } from './addresses.ts'
-import { LinkError } from './linkError.ts'
+import { inUseError, LinkError } from './linkError.ts'
 
 /** How long another gateway may take over from one that crashed or stopped, ms. */
 const LEASE_MS = 120_000
@@ -325,10 +325,6 @@ export class Subscriptions {
 
 function parse(value: string): Stored {
   return JSON.parse(value.slice(VERSION.length + 1)) as Stored
-}
-
-function inUseError(description: string): LinkError {
-  return new LinkError(description, { condition: 'amqp:resource-locked' })
 }
 
 function otherUserError(): LinkError {
