@@ -4,7 +4,6 @@ import { pause } from '../client/parts.ts'
 import type { AccessCheck, AccessWatcher } from '../gateway/index.ts'
 import type { Clock } from '../platform/index.ts'
 import { Account } from './account.ts'
-import type { ReadAccess } from './delivery/router.ts'
 import { rocketTopicOf } from './names.ts'
 import type { MqttSession } from './sessions/session.ts'
 import type { Will } from './sessions/will.ts'
@@ -21,7 +20,7 @@ const SIGNATURE = /^[A-Za-z0-9+/]{27}=$/
 const ANONYMOUS = new Account('', null, 0)
 
 /** Applies the brokers' users and policies to MQTT clients. */
-export class Access implements ReadAccess {
+export class Access {
   readonly #check: AccessCheck | null
   readonly #clock: Clock
   #isClosed: boolean = false
@@ -123,6 +122,7 @@ export class Access implements ReadAccess {
     return may
   }
 
+  /** Returns whether the client may read a topic; null if the brokers must be queried. */
   known({ account }: MqttSession, rocketTopic: string): boolean | null {
     // While the client is offline, only positions are recorded. `check` decides when it reconnects.
     if (this.#check === null || account === null) return true

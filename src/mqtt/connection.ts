@@ -28,7 +28,13 @@ const LINGER_MS = 3_000
 /** Timeout for CONNECT, ms. */
 const CONNECT_WITHIN_MS = 10_000
 
-type Memory = Pick<Engine, 'inputs' | 'outputs' | 'deliveries'>
+/** What all connections of a gateway share. */
+export interface ConnectionParts extends Pick<Engine, 'inputs' | 'outputs' | 'deliveries'> {
+  readonly reader: PacketReader
+  readonly flusher: OutputFlusher
+  readonly logger: Logger
+  readonly clock: Clock
+}
 
 /** Handles the packets of one connection. */
 export interface PacketHandler {
@@ -71,11 +77,7 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
   /** null without an account. */
   quota: ClientQuota | null = null
   readonly socket: Socket
-  readonly #reader: PacketReader
-  readonly #outputs: OutputFlusher
-  readonly #logger: Logger
-  readonly #clock: Clock
-  readonly #memory: Memory
+  readonly #parts: ConnectionParts
   #cache: BacklogCache | null = null
   /** Retains the connection and its session until it is cancelled. */
   #linger: Timer | null = null
@@ -99,22 +101,9 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
   #lastPacketMs: number
   #idleTimeoutMs: number = CONNECT_WITHIN_MS
 
-  constructor(
-    socket: Socket,
-    parts: {
-      reader: PacketReader
-      outputs: OutputFlusher
-      logger: Logger
-      clock: Clock
-      memory: Memory
-    }
-  ) {
+  constructor(socket: Socket, parts: ConnectionParts) {
     this.socket = socket
-    this.#memory = parts.memory
-    this.#reader = parts.reader
-    this.#outputs = parts.outputs
-    this.#logger = parts.logger
-    this.#clock = parts.clock
+    this.#parts = parts
     this.#lastPacketMs = parts.clock.monotonicMs()
   }
 
@@ -126,8 +115,8 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
       this.partial = null
       this.#waiting = null
       this.#countWaiting(-this.#waitingBytes)
-      this.#memory.inputs.set(this, 0)
-      this.#memory.outputs.closed(this)
+      this.#parts.inputs.set(this, 0)
+      this.#parts.outputs.closed(this)
       this.#cache?.close()
       this.#linger?.cancel()
       handler.closed()
@@ -158,20 +147,20 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
 
   get isBackpressured(): boolean {
     if (this.quota?.isReadBlocked === true) return true
-    const { outputs } = this.#memory
+    const { outputs } = this.#parts
     const bytes = this.#bufferedBytes
     return bytes > BACKPRESSURE_BYTES || !outputs.admits(bytes) || outputs.isWaiting(this)
   }
 
   get cache(): BacklogCache {
-    this.#cache ??= new BacklogCache(this.#memory.deliveries)
+    this.#cache ??= new BacklogCache(this.#parts.deliveries)
     if (this.#isClosed) this.#cache.close()
     return this.#cache
   }
 
   /** Returns whether a message may be sent now. If not, `drained` follows. */
   hasMemory(bytes: number, payload?: Buffer): boolean {
-    return this.#isClosed || this.#memory.outputs.hasMemory(this, bytes, payload)
+    return this.#isClosed || this.#parts.outputs.hasMemory(this, bytes, payload)
   }
 
   onReadable(): void {
@@ -189,17 +178,17 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
   received(bytes: number): void {
     if (this.#isClosed) return
     // Copy the bytes, because payloads are views of them.
-    this.#reader.read(Buffer.from(sharedBuffer.subarray(0, bytes)), this)
+    this.#parts.reader.read(Buffer.from(sharedBuffer.subarray(0, bytes)), this)
     this.#countInput()
   }
 
   #countInput(): void {
     if (this.#isClosed) return
-    this.#memory.inputs.set(this, (this.partial?.bufferedBytes ?? 0) + this.#incompleteBytes)
+    this.#parts.inputs.set(this, (this.partial?.bufferedBytes ?? 0) + this.#incompleteBytes)
   }
 
   packet(packet: Packet): void {
-    this.#lastPacketMs = this.#clock.monotonicMs()
+    this.#lastPacketMs = this.#parts.clock.monotonicMs()
     if (packet.cmd === 'connect') this.version ??= packet.protocolVersion ?? 4
     if (!this.#isBusy) this.#handle(packet)
     else if (!this.#isClosed) {
@@ -211,7 +200,7 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
   }
 
   malformed(error: Error): void {
-    this.#logger.info('A client sent a malformed packet', {
+    this.#parts.logger.info('A client sent a malformed packet', {
       address: this.socket.remoteAddress,
       reason: error.message
     })
@@ -224,7 +213,7 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
   /** Restarts the idle timeout with this length in ms, which may be infinite. */
   setIdleTimeout(ms: number): void {
     this.#idleTimeoutMs = ms
-    this.#lastPacketMs = this.#clock.monotonicMs()
+    this.#lastPacketMs = this.#parts.clock.monotonicMs()
   }
 
   /** Closes the connection if the client was silent for too long. */
@@ -246,7 +235,7 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
     this.#pauseCauses &= ~cause
     if (this.#reading !== 'paused' || this.#pauseCauses !== 0) return
     this.#reading = 'on'
-    this.#lastPacketMs = this.#clock.monotonicMs()
+    this.#lastPacketMs = this.#parts.clock.monotonicMs()
     this.socket.resume()
   }
 
@@ -265,17 +254,17 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
   write(bytes: Buffer): void {
     if (this.#isClosed) return
     this.#outputBytes += bytes.length
-    if (this.#output.push(bytes) === 1) this.#outputs.add(this)
+    if (this.#output.push(bytes) === 1) this.#parts.flusher.add(this)
     this.#countOutput()
     // The operating system usually takes it at once, which frees the memory.
-    if (this.#outputBytes > TICK_BYTES || !this.#memory.outputs.admits(this.#outputBytes))
+    if (this.#outputBytes > TICK_BYTES || !this.#parts.outputs.admits(this.#outputBytes))
       this.#writeOutput()
   }
 
   /** Writes a payload that other connections may send too, without copying it. */
   writeShared(payload: Buffer): void {
     if (this.#isClosed) return
-    this.#memory.outputs.retain(this, payload)
+    this.#parts.outputs.retain(this, payload)
     this.#sharedBytes += payload.length
     this.write(payload)
   }
@@ -304,17 +293,17 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
     if (bufferedBytes + this.#outputBytes > 0) this.#countOutput()
     else {
       this.#sharedBytes = 0
-      this.#memory.outputs.drained(this)
+      this.#parts.outputs.drained(this)
     }
   }
 
   #countOutput(): void {
     const bytes = this.#bufferedBytes + this.#outputBytes - this.#sharedBytes
-    this.#memory.outputs.set(this, Math.max(0, bytes))
+    this.#parts.outputs.set(this, Math.max(0, bytes))
   }
 
   #countWaiting(moreBytes: number): void {
-    const { share } = this.#memory.inputs
+    const { share } = this.#parts.inputs
     this.#waitingBytes += moreBytes
     if (moreBytes > 0) share.forceAcquire(moreBytes)
     else share.release(-moreBytes)
@@ -333,7 +322,7 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
     this.socket.resume()
     // Linger, or further data from the client would make the OS discard output that it has not read
     // yet.
-    this.#linger = this.#clock.after(LINGER_MS, () => this.socket.destroy())
+    this.#linger = this.#parts.clock.after(LINGER_MS, () => this.socket.destroy())
   }
 
   #handle(packet: Packet): void {
@@ -367,7 +356,7 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
 
   #failed(error: unknown): void {
     const { remoteAddress: address } = this.socket
-    this.#logger.warn('LMQ6201: A packet could not be handled', {
+    this.#parts.logger.warn('LMQ6201: A packet could not be handled', {
       address,
       reason: reasonOf(error)
     })

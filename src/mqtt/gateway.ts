@@ -17,7 +17,7 @@ import {
   withMemoryBudget
 } from '../platform/index.ts'
 import { Access } from './access.ts'
-import { MqttConnection, OutputFlusher } from './connection.ts'
+import { type ConnectionParts, MqttConnection, OutputFlusher } from './connection.ts'
 import type { GatewayContext } from './context.ts'
 import { ProtocolHandler } from './conversation.ts'
 import { DrainOrder } from './delivery/drainOrder.ts'
@@ -61,8 +61,7 @@ export class MqttGateway {
   readonly #options: MqttGatewayOptions
   readonly #engine: Engine
   readonly #connections = new Set<MqttConnection>()
-  readonly #reader: PacketReader
-  readonly #outputs: OutputFlusher
+  readonly #connectionParts: ConnectionParts
   #context: GatewayContext | null = null
   #listeners: Listener[] = []
   #checking: Timer | null = null
@@ -76,10 +75,13 @@ export class MqttGateway {
 
   constructor(options: MqttGatewayOptions) {
     this.#options = { ...options, platform: withMemoryBudget(options.platform, 'gateway') }
-    const { platform, settings } = options
+    const { platform, settings, logger } = options
+    const { clock } = platform
     this.#engine = new Engine(this.#options, GATEWAY_TOPIC, CONNECTION_BYTES)
-    this.#reader = new PacketReader(settings.packetBytesMax)
-    this.#outputs = new OutputFlusher(platform.clock)
+    const { inputs, outputs, deliveries } = this.#engine
+    const reader = new PacketReader(settings.packetBytesMax)
+    const flusher = new OutputFlusher(clock)
+    this.#connectionParts = { inputs, outputs, deliveries, reader, flusher, logger, clock }
   }
 
   get memory(): MemoryBudget {
@@ -225,9 +227,7 @@ export class MqttGateway {
   }
 
   #accept(context: GatewayContext, socket: Socket): void {
-    const { platform, logger } = this.#options
-    const parts = { reader: this.#reader, outputs: this.#outputs, logger, clock: platform.clock }
-    const connection = new MqttConnection(socket, { ...parts, memory: this.#engine })
+    const connection = new MqttConnection(socket, this.#connectionParts)
     if (!context.admission.open(connection, socket.remoteAddress)) {
       socket.destroy()
       return

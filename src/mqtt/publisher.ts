@@ -4,7 +4,6 @@ import type {
   GatewayStorage,
   GatewayStorages,
   LocatedMessage,
-  StoreRejection,
   StoreWaiter
 } from '../gateway/index.ts'
 import { BoundedMap } from '../platform/index.ts'
@@ -76,14 +75,6 @@ export class Publisher {
     })
   }
 
-  /** Returns the broker group for a topic, and the number that chooses the queue there. */
-  locate({ rocketTopic, hash }: Destination): {
-    readonly storage: GatewayStorage
-    readonly spread: number
-  } {
-    return this.#host.storages.locate(rocketTopic, hash)
-  }
-
   /** Stores a message. `changes` are applied atomically with it. */
   publish(
     publication: Publication,
@@ -93,8 +84,8 @@ export class Publisher {
     waiter: PublishWaiter | null
   ): void {
     const { topic, payload } = publication
-    const { rocketTopic } = destination
-    const { storage, spread } = this.locate(destination)
+    const { rocketTopic, hash } = destination
+    const { storage, spread } = this.#host.storages.locate(rocketTopic, hash)
     const message: LocatedMessage = {
       topic: rocketTopic,
       spread,
@@ -103,7 +94,7 @@ export class Publisher {
       properties: storedProperties(topic, rocketTopic, origin, publication),
       body: typeof payload === 'string' ? Buffer.from(payload) : payload,
       account: origin.account,
-      hash: destination.hash,
+      hash,
       relocated:
         publication.retain || publication.qos === 2
           ? to => this.#withRetained(publication, message, to, waiter?.relocated(to) ?? [])
@@ -111,11 +102,7 @@ export class Publisher {
     }
     const all = this.#withRetained(publication, message, storage, changes)
     const isMissing = this.#missing.has(rocketTopic)
-    storage.send(
-      message,
-      all,
-      isMissing ? new TopicCreationWaiter(this, rocketTopic, waiter) : waiter
-    )
+    storage.send(message, all, isMissing ? this.#creationWaiter(rocketTopic, waiter) : waiter)
   }
 
   /** Adds the change that retains a message in `storage`, if it is to be retained. */
@@ -134,32 +121,21 @@ export class Publisher {
     return [...changes, retainedChange(topic, message.topic, message)]
   }
 
+  /** Returns a waiter that also reports the topic which its message has created. */
+  #creationWaiter(rocketTopic: string, waiter: StoreWaiter | null): StoreWaiter {
+    return {
+      stored: () => {
+        this.#created(rocketTopic)
+        waiter?.stored()
+      },
+      rejected: rejection => waiter?.rejected(rejection)
+    }
+  }
+
   /** Records that the topic now exists. */
-  created(rocketTopic: string): void {
+  #created(rocketTopic: string): void {
     if (!this.#missing.delete(rocketTopic)) return
     this.#host.backend.routes.refreshSoon(rocketTopic)
     this.#host.created(rocketTopic)
-  }
-}
-
-/** Reports a topic that a message has created. */
-class TopicCreationWaiter implements StoreWaiter {
-  readonly #publisher: Publisher
-  readonly #rocketTopic: string
-  readonly #waiter: StoreWaiter | null
-
-  constructor(publisher: Publisher, rocketTopic: string, waiter: StoreWaiter | null) {
-    this.#publisher = publisher
-    this.#rocketTopic = rocketTopic
-    this.#waiter = waiter
-  }
-
-  stored(): void {
-    this.#publisher.created(this.#rocketTopic)
-    this.#waiter?.stored()
-  }
-
-  rejected(rejection: StoreRejection): void {
-    this.#waiter?.rejected(rejection)
   }
 }

@@ -7,7 +7,7 @@ import {
   retainedSpace
 } from '../protocol/index.ts'
 import { isTopicName, spreadOf } from './names.ts'
-import { type MqttMessage, Name, readMessage } from './packets/message.ts'
+import { DecodedMessage, type MqttMessage, Name } from './packets/message.ts'
 
 /** Size of the retained messages that are read for a subscriber at first, and later, bytes. */
 export const PAGE_BYTES = 16 * 1024
@@ -114,7 +114,7 @@ export class Retained {
     const known = this.#decoded?.deref()
     if (known?.value === value) return known.message
     const stored = JSON.parse(value.slice(value.indexOf(' ') + 1)) as StoredRetained
-    const decoded = readMessage({
+    const decoded = new DecodedMessage({
       topic: this.rocketTopic,
       body: Buffer.from(stored.body, 'base64'),
       bornTimestamp: stored.bornTimestamp,

@@ -16,7 +16,7 @@ const turn = (): Promise<void> => new Promise(resolve => setImmediate(resolve))
 function routedSource(position: number) {
   const clock = new FakeClock()
   const sender = { catchUp: new CatchUp<MqttSession>(clock) }
-  const router = new Router({ known: () => true, check: async () => {} })
+  const router = new Router({ known: () => true, check: async () => true })
   const host = {
     backend: { closed: false },
     arrived: router.arrived.bind(router),

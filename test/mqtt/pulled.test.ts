@@ -4,7 +4,7 @@ import t from 'tap'
 import { readReceived } from '../../src/client/parts.ts'
 import { Outbox } from '../../src/mqtt/delivery/outbox.ts'
 import { readPulled } from '../../src/mqtt/delivery/pulled.ts'
-import { type MqttMessage, readMessage } from '../../src/mqtt/packets/message.ts'
+import { DecodedMessage, type MqttMessage } from '../../src/mqtt/packets/message.ts'
 import { encodeHost, encodeProperties, MessageSysFlag } from '../../src/protocol/index.ts'
 import { storedMessageSize, writeStoredMessage } from '../../src/protocol/storedMessage.ts'
 
@@ -50,7 +50,7 @@ t.test('messages that are read in place equal those that are decoded', async t =
   const body = Buffer.concat(PROPERTIES.map(stored))
   const pulled = readPulled(body, QUEUE, 100)
   const decoded = readReceived(body, QUEUE, 100)
-  t.strictSame(pulled.map(fieldsOf), decoded.map(readMessage).map(fieldsOf))
+  t.strictSame(pulled.map(fieldsOf), decoded.map(each => new DecodedMessage(each)).map(fieldsOf))
   t.strictSame(
     pulled.map(({ queueOffset, topic, after }) => [queueOffset, topic, after]),
     [

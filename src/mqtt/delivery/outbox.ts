@@ -312,7 +312,9 @@ export class Outbox<Reader> {
     if (delivery === undefined) return false
     delivery.isReceived = true
     delivery.message = null
-    this.#whenSaved(() => this.#link?.release(id))
+    const saved = this.#host.save()
+    if (saved === null) this.#link?.release(id)
+    else void saved.then(() => this.#link?.release(id))
     return true
   }
 
@@ -454,12 +456,6 @@ export class Outbox<Reader> {
     const qos = id === 0 ? 0 : (Math.min(message.qos, grant.qos) as QoS)
     const retain = isRetained || (grant.retainAsPublished && message.retain)
     return link.publish(message, { grant, qos, id, dup, retain })
-  }
-
-  #whenSaved(then: () => void): void {
-    const saved = this.#host.save()
-    if (saved === null) then()
-    else void saved.then(then)
   }
 
   async #retransmit(link: Link): Promise<void> {

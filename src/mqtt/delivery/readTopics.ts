@@ -1,6 +1,13 @@
 import { NameServerAdmin } from '../../client/index.ts'
 import { beginsWithWildcard, ITSELF } from '../../client/parts.ts'
-import { type Logger, PeriodicTask, reasonOf, type Timer } from '../../platform/index.ts'
+import {
+  addToCount,
+  getOrInsert,
+  type Logger,
+  PeriodicTask,
+  reasonOf,
+  type Timer
+} from '../../platform/index.ts'
 import { replyTopic } from '../../protocol/index.ts'
 import { rocketTopicOf } from '../names.ts'
 import type { MqttMessage } from '../packets/message.ts'
@@ -215,7 +222,7 @@ export class ReadTopics<Reader> {
     this.#byName.set(topic, read)
     if (account !== '') {
       this.#openedBy.set(topic, account)
-      this.#countByAccount.set(account, (this.#countByAccount.get(account) ?? 0) + 1)
+      addToCount(this.#countByAccount, account, 1)
     }
     return read
   }
@@ -229,15 +236,12 @@ export class ReadTopics<Reader> {
   }
 
   #groupLogOf(brokerName: string): GroupLog<Reader> {
-    let groupLog = this.#groupLogs.get(brokerName)
-    if (groupLog === undefined) {
+    return getOrInsert(this.#groupLogs, brokerName, () => {
       const { clock, memory } = this.#host.backend.platform
       const bytesMax = (): number => memory.shares.deliveries.limitBytes / 2 / this.#groupLogs.size
       const merge = new Merge(clock, topic => this.#sourcesAt(topic, brokerName), bytesMax)
-      groupLog = { merge, catchUp: new CatchUp(clock, bytesMax) }
-      this.#groupLogs.set(brokerName, groupLog)
-    }
-    return groupLog
+      return { merge, catchUp: new CatchUp<Reader>(clock, bytesMax) }
+    })
   }
 
   /** Resolves to the queues of a topic that subscribers need, even if it was just created. */
@@ -280,9 +284,7 @@ export class ReadTopics<Reader> {
     const account = this.#openedBy.get(read.topic)
     if (account === undefined) return
     this.#openedBy.delete(read.topic)
-    const count = this.#countByAccount.get(account)! - 1
-    if (count > 0) this.#countByAccount.set(account, count)
-    else this.#countByAccount.delete(account)
+    addToCount(this.#countByAccount, account, -1)
   }
 
   /** Reads all topics that a filter with a wildcard at its beginning includes. */

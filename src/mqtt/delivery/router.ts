@@ -1,4 +1,5 @@
 import { LevelTree } from '../../client/parts.ts'
+import type { Access } from '../access.ts'
 import type { MqttMessage } from '../packets/message.ts'
 import type { MqttSession } from '../sessions/session.ts'
 import type { DrainOrder } from './drainOrder.ts'
@@ -7,12 +8,7 @@ import type { Source } from './source.ts'
 import { joinGrants, type Subscription } from './subscription.ts'
 
 /** Permissions of clients to read RocketMQ topics. */
-export interface ReadAccess {
-  /** Returns null if the brokers must be queried. */
-  known(session: MqttSession, rocketTopic: string): boolean | null
-  /** Resolves when the decision is known. */
-  check(session: MqttSession, rocketTopic: string): Promise<unknown>
-}
+type ReadAccess = Pick<Access, 'known' | 'check'>
 
 /** Number of subscribers of one filter at which it pays to cache those that are not lagging. */
 const CACHE_SUBSCRIBERS_MIN = 64

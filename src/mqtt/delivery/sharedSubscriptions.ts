@@ -10,7 +10,7 @@ import {
 } from '../../gateway/index.ts'
 import { groupProblem, SHARED_SUBSCRIPTIONS_NAMESPACE } from '../../protocol/index.ts'
 import { mqttTopicOf, rocketTopicOf } from '../names.ts'
-import { readMessage } from '../packets/message.ts'
+import { DecodedMessage } from '../packets/message.ts'
 import type { MqttSession } from '../sessions/session.ts'
 import type { Subscription } from './subscription.ts'
 
@@ -140,12 +140,8 @@ function consumerOf({ outbox }: MqttSession, subscription: Subscription, feed: F
     hasMemory: bytes => outbox.hasMemory(bytes),
     take: item => {
       const { bornTimestamp, properties } = item.message
-      const message = readMessage({
-        topic,
-        body: plainBody(item.message),
-        bornTimestamp,
-        properties
-      })
+      const body = plainBody(item.message)
+      const message = new DecodedMessage({ topic, body, bornTimestamp, properties })
       outbox.offerShared(message, subscription, isAcknowledged => {
         if (!isAcknowledged) return feed.requeue([item], false)
         feed.accepted(item)

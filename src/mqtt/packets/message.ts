@@ -1,4 +1,5 @@
 import type { IPublishPacket, QoS, UserProperties } from 'mqtt-packet'
+import type { ReceivedMessage } from '../../client/parts.ts'
 import {
   DRAINED_FROM,
   FIRST_POSITION,
@@ -126,17 +127,7 @@ function isPlain([name, value]: [string, string | string[]]): boolean {
 }
 
 /** A message as brokers return it. */
-export interface StoredMqttMessage {
-  readonly topic: string
-  readonly body: Buffer
-  readonly bornTimestamp: number
-  readonly properties: ReadonlyMap<string, string>
-}
-
-/** Returns a stored message as subscribers get it. */
-export function readMessage(stored: StoredMqttMessage): MqttMessage {
-  return new DecodedMessage(stored)
-}
+type StoredMqttMessage = Pick<ReceivedMessage, 'topic' | 'body' | 'bornTimestamp' | 'properties'>
 
 /** Properties that the constructor of `ReadMessage` reads. */
 export const EAGER_PROPERTIES = [Name.qos, Name.retain, Name.expirySeconds, ...TOPIC_PROPERTIES]
@@ -178,7 +169,8 @@ export abstract class ReadMessage implements MqttMessage {
   }
 }
 
-class DecodedMessage extends ReadMessage {
+/** A stored message as subscribers get it. */
+export class DecodedMessage extends ReadMessage {
   readonly payload: Buffer
   protected readonly stored: ReadonlyMap<string, string>
 

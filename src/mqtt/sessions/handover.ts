@@ -1,7 +1,8 @@
-import { type Backend, pause } from '../../client/parts.ts'
+import { pause } from '../../client/parts.ts'
 import type { Peers } from '../../gateway/index.ts'
 import { backoffMs } from '../../platform/index.ts'
 import type { ReadTopics } from '../delivery/readTopics.ts'
+import type { SessionsHost } from './host.ts'
 import { sourcesOf } from './restore.ts'
 import type { MqttSession } from './session.ts'
 import type { SessionLog, StoredSession } from './sessionLog.ts'
@@ -19,11 +20,9 @@ const RELEASE_POLL_MS = { first: 20, longest: 200 }
 /** Time for which a gateway may be unaware of a new queue: the interval of its route polls, ms. */
 const ROUTE_AGE_MS = 30_000
 
-interface HandoverHost {
-  readonly backend: Backend
+interface HandoverHost extends SessionsHost {
   readonly gateways: Peers
   readonly log: SessionLog
-  requestRelease(clientId: string, owner: string): void
 }
 
 /** Waits until a live gateway has released the session. Returns the session as stored then. */

@@ -1,6 +1,7 @@
-import { type Backend, waitAtMost } from '../../client/parts.ts'
-import type { GatewayStorages, Peers } from '../../gateway/index.ts'
+import { waitAtMost } from '../../client/parts.ts'
+import type { Peers } from '../../gateway/index.ts'
 import { PeriodicTask, reasonOf } from '../../platform/index.ts'
+import type { SessionsHost } from './host.ts'
 import { NEVER_SECONDS } from './session.ts'
 import type { SessionLog } from './sessionLog.ts'
 import { LargestOwners } from './sessionQuota.ts'
@@ -24,9 +25,7 @@ interface Timed {
   readonly will: { readonly delaySeconds: number } | null
 }
 
-export interface ReleasedHost {
-  readonly backend: Backend
-  readonly storages: GatewayStorages
+export interface ReleasedHost extends SessionsHost {
   readonly log: SessionLog
   readonly gateways: Pick<Peers, 'expiryMaxSeconds'>
   /** Publishes a due will, and ends or releases the session, if it still has this owner. */

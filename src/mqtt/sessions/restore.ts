@@ -1,20 +1,13 @@
-import type { GatewayStorages } from '../../gateway/index.ts'
 import { RECEIVED_SPACE } from '../../protocol/index.ts'
 import type { ReadTopics } from '../delivery/readTopics.ts'
 import { RetainedScans } from '../delivery/retainedScans.ts'
-import type { Router } from '../delivery/router.ts'
 import type { Source } from '../delivery/source.ts'
 import type { Subscription } from '../delivery/subscription.ts'
 import { readIds } from '../packets/packetIds.ts'
+import type { SessionsHost } from './host.ts'
 import { deliveryAt, ParkedState } from './parked.ts'
 import type { MqttSession } from './session.ts'
 import type { SessionRecord } from './sessionRecord.ts'
-
-export interface RestoreHost {
-  readonly readTopics: ReadTopics<MqttSession>
-  readonly router: Router
-  readonly storages: GatewayStorages
-}
 
 /** Returns the queues with messages for a session. */
 export function sourcesOf(
@@ -33,7 +26,7 @@ export function sourcesOf(
  * not know is kept in `session.parked`, and the session is added to `waiting`.
  */
 export async function restore(
-  { readTopics, router, storages }: RestoreHost,
+  { readTopics, router, storages }: SessionsHost,
   session: MqttSession,
   record: SessionRecord,
   { sinceMs, gateway }: { readonly sinceMs: number; readonly gateway: string },

@@ -122,6 +122,14 @@ export class MqttSession {
     return this.#outbox !== null
   }
 
+  /** Takes on the user and the settings of a new connection. */
+  applyRequest({ account, address, expirySeconds, will }: SessionRequest): void {
+    this.user = account.name
+    this.address = address
+    this.expirySeconds = expirySeconds
+    this.will = will
+  }
+
   attach(link: SessionLink, account: Account): void {
     this.link = link
     this.account = account

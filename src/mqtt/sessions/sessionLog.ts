@@ -56,17 +56,15 @@ export class SessionLog {
   /** Stores a session. Resolves when its current state is in the log. */
   save(session: MqttSession): Promise<void> {
     const known = this.#saving.get(session)
-    if (known === undefined) {
-      const running = this.#store(session)
-      this.#saving.set(session, { running, next: null })
-      return running
-    }
-    known.next ??= known.running.then(() => {
-      const running = this.#store(session)
-      this.#saving.set(session, { running, next: null })
-      return running
-    })
+    if (known === undefined) return this.#beginSave(session)
+    known.next ??= known.running.then(() => this.#beginSave(session))
     return known.next
+  }
+
+  #beginSave(session: MqttSession): Promise<void> {
+    const running = this.#store(session)
+    this.#saving.set(session, { running, next: null })
+    return running
   }
 
   async #store(session: MqttSession): Promise<void> {

@@ -1,5 +1,5 @@
 import { type GatewayStorage, SessionShares } from '../../gateway/index.ts'
-import type { Clock, Logger } from '../../platform/index.ts'
+import { addToCount, type Clock, type Logger } from '../../platform/index.ts'
 import type { MqttSession } from './session.ts'
 import type { SessionRecord } from './sessionRecord.ts'
 
@@ -66,7 +66,7 @@ export class SessionQuota {
     this.remove(session)
     const owner = session.user || session.address
     this.#sessions.set(session, { owner, length })
-    this.#add(owner, length)
+    addToCount(this.#byOwner, owner, length)
     this.#pending += growth
     try {
       return await storing
@@ -80,12 +80,6 @@ export class SessionQuota {
     const known = this.#sessions.get(session)
     if (known === undefined) return
     this.#sessions.delete(session)
-    this.#add(known.owner, -known.length)
-  }
-
-  #add(owner: string, length: number): void {
-    const sum = (this.#byOwner.get(owner) ?? 0) + length
-    if (sum > 0) this.#byOwner.set(owner, sum)
-    else this.#byOwner.delete(owner)
+    addToCount(this.#byOwner, known.owner, -known.length)
   }
 }

@@ -1,19 +1,14 @@
-import type { Backend } from '../../client/parts.ts'
-import { type GatewayStorages, Peers, type Positions } from '../../gateway/index.ts'
-import { KeyedMutex, PeriodicTask, type Timer } from '../../platform/index.ts'
+import { Peers, type Positions } from '../../gateway/index.ts'
+import { getOrInsert, KeyedMutex, PeriodicTask, type Timer } from '../../platform/index.ts'
 import { HEARTBEATS_SPACE } from '../../protocol/index.ts'
-import type { Access } from '../access.ts'
-import type { ReadTopics } from '../delivery/readTopics.ts'
-import type { Router } from '../delivery/router.ts'
-import type { SharedSubscriptions } from '../delivery/sharedSubscriptions.ts'
 import type { Source } from '../delivery/source.ts'
 import type { Subscription } from '../delivery/subscription.ts'
 import { rocketTopicOf } from '../names.ts'
 import type { MqttMessage } from '../packets/message.ts'
 import { Reason } from '../packets/reasons.ts'
-import type { Publisher } from '../publisher.ts'
 import { eventOf } from './audit.ts'
 import { awaitRelease, evictionOf, unreadGroups, withLastCheckpoint } from './handover.ts'
+import type { SessionsHost } from './host.ts'
 import { ReleasedSessions, SWEEP_MS } from './releasedSessions.ts'
 import { restore, sourcesOf } from './restore.ts'
 import { MqttSession, type SessionHost, type SessionLink, type SessionRequest } from './session.ts'
@@ -32,20 +27,6 @@ const RESUMES_MAX = 500
 const SAVES_MAX = 1_000
 /** Approximate bytes of a stored session without subscriptions or a will. */
 const SESSION_LENGTH = 256
-
-export interface SessionsHost {
-  readonly backend: Backend
-  readonly storages: GatewayStorages
-  readonly readTopics: ReadTopics<MqttSession>
-  readonly router: Router
-  readonly publisher: Publisher
-  readonly access: Access
-  readonly sharedSubscriptions: SharedSubscriptions
-  /** Time after which any session ends without a connection. */
-  readonly expiryMaxSeconds: number
-  /** Requests that the gateway that owns a session release it. */
-  requestRelease(clientId: string, owner: string): void
-}
 
 interface Opened {
   readonly session: MqttSession
@@ -104,7 +85,7 @@ export class Sessions implements SessionHost {
       }
     })
     const { clock, memory } = host.backend.platform
-    this.#wills = new Wills(host.publisher, host.access, clock)
+    this.#wills = new Wills(host)
     this.#released = new ReleasedSessions({
       ...host,
       log: this.#log,
@@ -216,10 +197,7 @@ export class Sessions implements SessionHost {
     const opened = this.#renewed(present, request)
     const { session } = opened
     session.event = eventOf(present, { ...request, user: request.account.name }, opened.isPresent)
-    session.user = request.account.name
-    session.address = request.address
-    session.expirySeconds = request.expirySeconds
-    session.will = request.will
+    session.applyRequest(request)
     session.leftMs = null
     this.memory.recount(session)
     await this.save(session)
@@ -228,12 +206,8 @@ export class Sessions implements SessionHost {
 
   #renewed(present: MqttSession, request: SessionRequest): Opened {
     const isPresent = !request.clean && present.isDurable && present.user === request.account.name
-    const { link } = present
-    if (link !== null) {
-      present.detach(this.#nowMs())
-      link.takenOver()
-    }
-    this.#wills.publishIfDue(present, !isPresent, link !== null)
+    const wasConnected = this.#closeLink(present)
+    this.#wills.publishIfDue(present, !isPresent, wasConnected)
     if (isPresent) return { session: present, isPresent }
     this.#remove(present)
     if (present.received.size > 0) this.#log.clearReceived(present)
@@ -243,16 +217,22 @@ export class Sessions implements SessionHost {
     return { session, isPresent }
   }
 
+  /** Closes the session's connection, because its client has another. Returns false without one. */
+  #closeLink(session: MqttSession): boolean {
+    const { link } = session
+    if (link === null) return false
+    session.detach(this.#nowMs())
+    link.takenOver()
+    return true
+  }
+
   /** Takes a session from the log or puts a new one there, or resolves to a rejection. */
   async #claim(request: SessionRequest): Promise<Opened | Reason> {
     const { clientId } = request
     let stored: StoredSession | null = null
     for (;;) {
       const session = new MqttSession(clientId, this)
-      session.user = request.account.name
-      session.address = request.address
-      session.expirySeconds = request.expirySeconds
-      session.will = request.will
+      session.applyRequest(request)
       const continues =
         !request.clean &&
         stored?.record.user === session.user &&
@@ -303,14 +283,10 @@ export class Sessions implements SessionHost {
     void this.#mutex.run(clientId, async () => {
       const session = this.#sessions.get(clientId)
       if (session === undefined) return
-      const { link } = session
-      if (link !== null) {
-        session.detach(this.#nowMs())
-        link.takenOver()
-      }
+      const wasConnected = this.#closeLink(session)
       // The next gateway must know of all that was received.
       await this.#host.storages.flushed()
-      this.#wills.publishIfDue(session, !session.isDurable, link !== null)
+      this.#wills.publishIfDue(session, !session.isDurable, wasConnected)
       if (session.isDurable) await this.#log.release(session)
       else await this.#log.remove(session)
       this.#remove(session)
@@ -379,11 +355,8 @@ export class Sessions implements SessionHost {
   async opening(topic: string, sources: readonly Source<MqttSession>[]): Promise<void> {
     // The sessions of one gateway all query the same time.
     const queries = new Map<string, Promise<number>>()
-    const offsetAt = (source: Source<MqttSession>, timeMs: number): Promise<number> => {
-      const key = `${source.key} ${timeMs}`
-      if (!queries.has(key)) queries.set(key, source.offsetAt(timeMs))
-      return queries.get(key)!
-    }
+    const offsetAt = (source: Source<MqttSession>, timeMs: number): Promise<number> =>
+      getOrInsert(queries, `${source.key} ${timeMs}`, () => source.offsetAt(timeMs))
     const resume = async (session: MqttSession): Promise<void> => {
       await session.parked?.resume(session, topic, sources, offsetAt)
       if (session.parked?.isEmpty === false) return

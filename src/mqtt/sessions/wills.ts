@@ -1,8 +1,7 @@
 import { pause } from '../../client/parts.ts'
 import { NO_HOST } from '../../gateway/index.ts'
-import type { Clock } from '../../platform/index.ts'
-import type { Access } from '../access.ts'
-import { destinationOf, type Publisher } from '../publisher.ts'
+import { destinationOf } from '../publisher.ts'
+import type { SessionsHost } from './host.ts'
 import type { MqttSession } from './session.ts'
 import { type SessionRecord, willOfRecord } from './sessionRecord.ts'
 import type { Will } from './will.ts'
@@ -12,17 +11,13 @@ const ATTEMPTS_MAX = 60
 
 /** Publishes the wills of disconnected clients. */
 export class Wills {
-  readonly #publisher: Publisher
-  readonly #access: Access
-  readonly #clock: Clock
+  readonly #host: SessionsHost
   #isStopping: boolean = false
   /** Wills whose topic or permission is being looked up. */
   readonly #waiting = new Set<Promise<void>>()
 
-  constructor(publisher: Publisher, access: Access, clock: Clock) {
-    this.#access = access
-    this.#clock = clock
-    this.#publisher = publisher
+  constructor(host: SessionsHost) {
+    this.#host = host
   }
 
   /** Publishes the will unless it has to wait. `wasConnected`: a connection has just ended. */
@@ -58,18 +53,19 @@ export class Wills {
 
   async #isAllowed(will: Will): Promise<boolean> {
     for (let attempt = 1; ; attempt++) {
-      const isAllowed = await this.#access.mayPublishWill(will).catch(() => null)
+      const isAllowed = await this.#host.access.mayPublishWill(will).catch(() => null)
       if (isAllowed !== null || attempt === ATTEMPTS_MAX || this.#isStopping)
         return isAllowed === true
-      await pause(this.#clock, 1_000)
+      await pause(this.#host.backend.platform.clock, 1_000)
     }
   }
 
   #publish({ publication, sender }: Will, clientId: string): void {
+    const { publisher } = this.#host
     const origin = { clientId, host: NO_HOST, account: sender?.accessKey ?? '' }
     const destination = destinationOf(publication.topic)
-    const publish = (): void => this.#publisher.publish(publication, destination, origin, [], null)
-    const ready = this.#publisher.prepare(destination)
+    const publish = (): void => publisher.publish(publication, destination, origin, [], null)
+    const ready = publisher.prepare(destination)
     if (ready === null) publish()
     else {
       const done = ready.then(publish, publish).finally(() => this.#waiting.delete(done))
