@@ -5,25 +5,6 @@ import type { GrpcCall } from './grpc/grpcCall.ts'
 import { CallRejection } from './status.ts'
 import { Code } from './wire/index.ts'
 
-/** The caller of a request, and its deadline. */
-export interface Call {
-  /** Key of all state kept for the client. */
-  readonly clientId: string
-  /** `JAVA`, `GO`, `HTTP` (Node.js) …; empty if unknown. */
-  readonly language: string
-  readonly version: string
-  /** Signature header, and the text that it signs; empty if the request is not signed. */
-  readonly authorization: string
-  readonly dateTime: string
-  /** `ip:port`. */
-  readonly remoteAddress: string
-  readonly connection: { destroy(): void }
-  /** ms since 1970; Infinity if there is no deadline. */
-  readonly deadlineMs: number
-  /** Aborted when the client no longer awaits the response. */
-  readonly gone: AbortSignal
-}
-
 /** Clients use the name of their machine with some numbers. */
 const ID_CHARACTERS_MAX = 1_024
 
@@ -40,17 +21,28 @@ export function typeFor(call: Call, type: TopicType): TopicType {
   return type === 'PRIORITY' && grpcDialectOf(call).lacksPriority ? 'NORMAL' : type
 }
 
-/** Reads headers lazily, because most calls need few of them. */
-class GrpcCaller implements Call {
+/**
+ * The caller of a request, and its deadline. It reads headers lazily, because most calls need few
+ * of them.
+ */
+export class Call {
+  /** Key of all state kept for the client. */
   readonly clientId: string
   readonly #grpc: GrpcCall
   #signal: AbortSignal | null = null
 
-  constructor(clientId: string, grpc: GrpcCall) {
+  /** Throws a CallRejection if the client does not send its id. */
+  constructor(grpc: GrpcCall) {
+    const clientId = grpc.header('x-mq-client-id')
+    if (clientId.trim() === '')
+      throw new CallRejection(Code.CLIENT_ID_REQUIRED, 'client id cannot be empty')
+    if (clientId.length > ID_CHARACTERS_MAX)
+      throw new CallRejection(Code.BAD_REQUEST, `the client id is longer than ${ID_CHARACTERS_MAX}`)
     this.clientId = clientId
     this.#grpc = grpc
   }
 
+  /** `JAVA`, `GO`, `HTTP` (Node.js) …; empty if unknown. */
   get language(): string {
     return this.#grpc.header('x-mq-language')
   }
@@ -59,6 +51,7 @@ class GrpcCaller implements Call {
     return this.#grpc.header('x-mq-client-version')
   }
 
+  /** Signature header, which signs `dateTime`; both are empty if the request is not signed. */
   get authorization(): string {
     return this.#grpc.header('authorization')
   }
@@ -67,32 +60,25 @@ class GrpcCaller implements Call {
     return this.#grpc.header('x-mq-date-time')
   }
 
+  /** `ip:port`. */
   get remoteAddress(): string {
     return hostText(this.#grpc.peer)
   }
 
-  get connection(): Call['connection'] {
+  get connection(): { destroy(): void } {
     return this.#grpc.peer
   }
 
+  /** ms since 1970; Infinity if there is no deadline. */
   get deadlineMs(): number {
     return this.#grpc.deadlineMs
   }
 
+  /** Aborted when the client no longer awaits the response. */
   get gone(): AbortSignal {
     this.#signal ??= signalOf(this.#grpc)
     return this.#signal
   }
-}
-
-/** Throws a CallRejection if the client does not send its id. */
-export function callOf(grpc: GrpcCall): Call {
-  const clientId = grpc.header('x-mq-client-id')
-  if (clientId.trim() === '')
-    throw new CallRejection(Code.CLIENT_ID_REQUIRED, 'client id cannot be empty')
-  if (clientId.length > ID_CHARACTERS_MAX)
-    throw new CallRejection(Code.BAD_REQUEST, `the client id is longer than ${ID_CHARACTERS_MAX}`)
-  return new GrpcCaller(clientId, grpc)
 }
 
 function signalOf(grpc: GrpcCall): AbortSignal {

@@ -1,5 +1,6 @@
 import type { MemoryReservation } from '../platform/index.ts'
 import type { Call } from './call.ts'
+import type { TelemetryStream } from './telemetryStream.ts'
 import * as wire from './wire/index.ts'
 
 /** Request and response types of each unary call. */
@@ -46,23 +47,6 @@ export interface ReceiveResponse {
   lost(): void
   /** Called when the socket has taken all of them, which does not show that they arrive. */
   written?(connection: { confirmOutput(confirmed: () => void): void }): void
-}
-
-/** A client's telemetry stream. */
-export interface TelemetryStream {
-  readonly isOver: boolean
-  onCommand(listener: (command: wire.Read<typeof wire.TelemetryCommand>) => void): void
-  onceClosed(listener: () => void): void
-  /** Does nothing if the stream is over. */
-  write(command: wire.Draft<typeof wire.TelemetryCommand>): void
-  /**
-   * Writes a command that may be large, when there is memory. Resolves when the socket has taken
-   * it, or the stream is over. `create` may run twice. Calls must not overlap.
-   */
-  writeAndFlush(create: () => wire.Draft<typeof wire.TelemetryCommand>): Promise<void>
-  end(): void
-  /** Ends the stream with a gRPC error, the only call that does so. */
-  fail(error: unknown): void
 }
 
 /**

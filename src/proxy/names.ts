@@ -2,12 +2,11 @@ import {
   GROUP_CHARACTERS_MAX,
   groupProblem,
   isSystemTopic,
+  SYSTEM_GROUP_PREFIX,
   topicProblem
 } from '../protocol/index.ts'
 import { CallRejection } from './status.ts'
 import { Code, type Resource } from './wire/index.ts'
-
-const SYSTEM_GROUP_PREFIX = 'CID_RMQ_SYS_'
 
 /** Returns the name of a topic that clients may use (`GrpcValidator`). Throws a CallRejection. */
 export function topicOf(resource: Resource | undefined): string {

@@ -1,10 +1,8 @@
 import { AnyBroker, ClientInstance, resolveOptions, serveOneCluster } from '../client/parts.ts'
-import { AccessCheck, Admission, reportMemory } from '../gateway/index.ts'
+import { AccessCheck, Admission, type GatewayOptions, reportMemory } from '../gateway/index.ts'
 import {
-  type Logger,
   type MemoryBudget,
   OPENING_MIN,
-  type Platform,
   reasonOf,
   type Timer,
   type TlsSettings,
@@ -19,6 +17,7 @@ import { GrpcServer } from './grpc/grpcServer.ts'
 import { LiteSubscriptions } from './lite/liteSubscriptions.ts'
 import { Metadata } from './metadata.ts'
 import { Receiving } from './receive/receiving.ts'
+import { Relays } from './receive/relays.ts'
 import { RemotingProxy } from './remoting/remotingProxy.ts'
 import { Reconnects } from './routes/reconnects.ts'
 import { Routes } from './routes/routes.ts'
@@ -42,11 +41,7 @@ const EXPIRY_CHECK_MS = 1_000
 
 const STOP_GRACE_MS = 3_000
 
-export interface ProxyServerOptions {
-  readonly nameServers: string
-  readonly settings: ProxySettings
-  readonly platform: Platform
-  readonly logger: Logger
+export interface ProxyServerOptions extends GatewayOptions<ProxySettings> {
   readonly tls: TlsSettings
 }
 
@@ -64,7 +59,6 @@ export class ProxyServer {
   readonly #server: GrpcServer
   readonly #remoting: RemotingProxy
   readonly #check: AccessCheck
-  readonly #limits
   readonly #connectionsMax: number
   /** null without access control. */
   readonly #admission: Admission | null
@@ -77,7 +71,7 @@ export class ProxyServer {
     const platform = withMemoryBudget(options.platform, 'proxy')
     this.memory = platform.memory
     this.#options = options
-    this.#limits = serverLimitsOn(platform)
+    const limits = serverLimitsOn(platform)
     const credentials = settings.innerClientAuthenticationCredentials
     const resolved = {
       ...resolveOptions({ nameServers, platform, logger, ...credentials }),
@@ -97,7 +91,7 @@ export class ProxyServer {
         'LMQ6003: authorizationEnabled without authenticationEnabled: clients can claim to be any user'
       )
     this.#remoting = new RemotingProxy(backend, settings, this.#check, hasAccessControl)
-    this.#connectionsMax = Math.floor(this.#limits.connectionsMax / 2)
+    this.#connectionsMax = Math.floor(limits.connectionsMax / 2)
     const admission = new Admission(platform.clock, this.#connectionsMax, user =>
       this.#check.quotasOf(user)
     )
@@ -114,11 +108,12 @@ export class ProxyServer {
     const listener: ClientsListener = {
       opened: client => {
         transactions.opened(client)
-        receiving.opened(client)
+        relays.opened(client)
         lite.opened(client)
       },
-      responded: (client, command) => receiving.responded(client, command),
+      responded: (client, command) => relays.responded(client, command),
       closed: (client, hasEnded) => {
+        relays.closed(client)
         receiving.closed(client)
         if (hasEnded) void lite.closed(client)
       }
@@ -132,6 +127,7 @@ export class ProxyServer {
     this.#context = { settings, backend, metadata, clients }
     const receiving = new Receiving(this.#context)
     this.#receiving = receiving
+    const relays = new Relays(backend, metadata)
     const lite = new LiteSubscriptions(this.#context)
     const reconnects = new Reconnects(platform.clock, clients)
     const routes = new Routes(this.#context, reconnects)
@@ -166,7 +162,7 @@ export class ProxyServer {
         logger,
         { memory: platform.memory, sendBytesMax: this.#sending.bytesMax }
       ),
-      this.#limits.outputTotalMaxBytes
+      limits.outputTotalMaxBytes
     )
   }
 
@@ -177,32 +173,27 @@ export class ProxyServer {
 
   /** Rejects with the system error if it cannot listen (EADDRINUSE, EACCES …). */
   async start(): Promise<void> {
+    const { settings, platform, logger, tls } = this.#options
     const admission = this.#admission
     await loadZstd()
     // Choose now, so that a cluster that starts later causes no doubt.
     this.#client.nameServers.cluster().catch(() => {})
     await this.#server.start({
       admission,
-      logger: this.#options.logger,
-      host: this.#options.settings.bindAddress || undefined,
-      port: this.#options.settings.grpcServerPort,
-      tls: this.#options.tls,
+      logger,
+      host: settings.bindAddress || undefined,
+      port: settings.grpcServerPort,
+      tls,
       connectionsMax: this.#connectionsMax + (admission === null ? 0 : OPENING_MIN),
       streamsMax: STREAMS_MAX,
       idleMs: IDLE_MS
     })
     this.#reporting = reportMemory(this.#client, 'proxy', this.port, this.#brokers)
     if (admission !== null)
-      this.#expiring = this.#options.platform.clock.every(EXPIRY_CHECK_MS, () =>
-        admission.expire(ANONYMOUS_MS)
-      )
+      this.#expiring = platform.clock.every(EXPIRY_CHECK_MS, () => admission.expire(ANONYMOUS_MS))
     await this.#remoting.start().catch((error: unknown) => {
-      const reason = reasonOf(error)
-      const port = this.#options.settings.remotingListenPort
-      this.#options.logger.warn('LMQ6004: Remoting proxy disabled: cannot listen on its port', {
-        port,
-        reason
-      })
+      const fields = { port: settings.remotingListenPort, reason: reasonOf(error) }
+      logger.warn('LMQ6004: Remoting proxy disabled: cannot listen on its port', fields)
     })
   }
 

@@ -1,22 +1,14 @@
 import type { GrantedPermissions } from '../gateway/index.ts'
 import { type Logger, type MemoryBudget, MemoryReservation } from '../platform/index.ts'
 import type { ProxyAccess } from './access.ts'
-import { type Call, callOf } from './call.ts'
+import { Call } from './call.ts'
 import type { GrpcCall } from './grpc/grpcCall.ts'
 import type { GrpcHandler } from './grpc/grpcServer.ts'
 import { GrpcStatus } from './grpc/grpcStatus.ts'
-import {
-  type Handlers,
-  type ReceiveResponse,
-  type TelemetryStream,
-  UNARY,
-  type UnaryName
-} from './handlers.ts'
+import { type Handlers, type ReceiveResponse, UNARY, type UnaryName } from './handlers.ts'
 import { failureStatus, type StatusDraft } from './status.ts'
+import { decoded, REQUEST_BYTES_MAX, TelemetryStream } from './telemetryStream.ts'
 import * as wire from './wire/index.ts'
-
-/** Largest request that is not a send. Some clients return a message. */
-const REQUEST_BYTES_MAX = 8 * 1024 * 1024
 
 export const SERVICE = '/apache.rocketmq.v2.MessagingService/'
 
@@ -47,7 +39,7 @@ export function implementation(
     })
     let pass: GrantedPermissions | undefined
     try {
-      const call = callOf(grpc)
+      const call = new Call(grpc)
       // A later response finds that the call has ended, and releases its messages.
       pass = access?.pass(call, rejection =>
         grpc.respond(rejected(rejection).parts.map(encodePart))
@@ -60,40 +52,34 @@ export function implementation(
       pass?.close()
     }
   }
-  const calls = new Map<string, GrpcHandler>([
-    [
-      `${SERVICE}ReceiveMessage`,
-      grpc =>
-        readRequest(grpc, wire.ReceiveMessageRequest, REQUEST_BYTES_MAX, async request => {
-          const owner = { connection: grpc.peer, account: '' }
-          const memory = new MemoryReservation(limits.memory.shares.deliveries, owner)
-          try {
-            await deliver(grpc, await receive(request, grpc, memory))
-          } catch (error) {
-            grpc.end(GrpcStatus.INTERNAL, failure('ReceiveMessage', error).message)
-          } finally {
-            memory.release()
-          }
-        })
-    ],
-    [
-      `${SERVICE}Telemetry`,
-      grpc => {
-        const stream = new GrpcTelemetry(grpc)
-        try {
-          handlers.Telemetry(stream, callOf(grpc))
-        } catch (error) {
-          stream.fail(error)
-        }
+  const calls = new Map<string, GrpcHandler>()
+  calls.set(`${SERVICE}ReceiveMessage`, grpc =>
+    readRequest(grpc, wire.ReceiveMessageRequest, REQUEST_BYTES_MAX, async request => {
+      const owner = { connection: grpc.peer, account: '' }
+      const memory = new MemoryReservation(limits.memory.shares.deliveries, owner)
+      try {
+        await deliver(grpc, await receive(request, grpc, memory))
+      } catch (error) {
+        grpc.end(GrpcStatus.INTERNAL, failure('ReceiveMessage', error).message)
+      } finally {
+        memory.release()
       }
-    ]
-  ])
+    })
+  )
+  calls.set(`${SERVICE}Telemetry`, grpc => {
+    const stream = new TelemetryStream(grpc)
+    try {
+      handlers.Telemetry(stream, new Call(grpc))
+    } catch (error) {
+      stream.fail(error)
+    }
+  })
   for (const name of Object.keys(UNARY) as UnaryName[]) {
     const [requestType, responseType] = UNARY[name] as readonly [AnyType, AnyType]
     const handler = handlers[name] as (request: unknown, call: Call) => Promise<object>
     const respond = async (request: object, grpc: GrpcCall): Promise<object> => {
       try {
-        const call = callOf(grpc)
+        const call = new Call(grpc)
         await access?.check(name, request, call)
         return await handler(request, call)
       } catch (error) {
@@ -154,63 +140,4 @@ function readRequest<T extends wire.FieldTable>(
       if (!isRead) grpc.end(GrpcStatus.UNIMPLEMENTED, 'the call has no request')
     }
   )
-}
-
-/** Returns null if the message is malformed, which ends the call. */
-function decoded<T extends wire.FieldTable>(
-  grpc: GrpcCall,
-  type: wire.Codec<T>,
-  bytes: Buffer
-): wire.MessageOf<T> | null {
-  try {
-    return type.decode(bytes)
-  } catch {
-    grpc.end(GrpcStatus.INTERNAL, 'the message is malformed')
-    return null
-  }
-}
-
-class GrpcTelemetry implements TelemetryStream {
-  readonly #grpc: GrpcCall
-
-  constructor(grpc: GrpcCall) {
-    this.#grpc = grpc
-  }
-
-  get isOver(): boolean {
-    return this.#grpc.isOver
-  }
-
-  onCommand(listener: (command: wire.Read<typeof wire.TelemetryCommand>) => void): void {
-    this.#grpc.read(
-      REQUEST_BYTES_MAX,
-      bytes => {
-        const command = decoded(this.#grpc, wire.TelemetryCommand, bytes)
-        if (command !== null) listener(command)
-      },
-      () => this.#grpc.end()
-    )
-  }
-
-  onceClosed(listener: () => void): void {
-    this.#grpc.onceClosed(listener)
-  }
-
-  write(command: wire.Draft<typeof wire.TelemetryCommand>): void {
-    this.#grpc.write(wire.TelemetryCommand.encode(command))
-  }
-
-  writeAndFlush(create: () => wire.Draft<typeof wire.TelemetryCommand>): Promise<void> {
-    return this.#grpc.writeAndFlush([() => wire.TelemetryCommand.encode(create())])
-  }
-
-  end(): void {
-    this.#grpc.end()
-  }
-
-  fail(error: unknown): void {
-    const { code = 0, message = '' } = failureStatus(error)
-    const isClientError = code >= 40_000 && code < 50_000
-    this.#grpc.end(isClientError ? GrpcStatus.INVALID_ARGUMENT : GrpcStatus.INTERNAL, message)
-  }
 }

@@ -1,4 +1,5 @@
 import { z } from 'zod'
+import { validated } from '../gateway/index.ts'
 import { reasonOf } from '../platform/index.ts'
 import { Enforcement, parseLenientJson } from '../protocol/index.ts'
 
@@ -104,12 +105,7 @@ export function parseProxySettings(text: string): {
     throw new Error(`invalid JSON: ${reasonOf(error)}`, { cause: error })
   }
   const { known, ignored } = withCanonicalKeys(parsed)
-  const read = schema.safeParse(known)
-  if (!read.success) {
-    const [issue] = read.error.issues
-    throw new Error(`${issue?.path.join('.') || 'it'}: ${issue?.message}`)
-  }
-  return { settings: read.data, ignored }
+  return { settings: validated(schema, known), ignored }
 }
 
 const normalizeKey = (key: string): string => key.replace(/[_-]/g, '').toLowerCase()

@@ -138,9 +138,10 @@ t.test("one user's gRPC clients leave capacity for other users", async t => {
   const access = { pass: ({ user }: { user: string }) => ({ user }), check: nothing }
   const clients = new Clients(
     options,
-    { backend, metadata: {} as never, settings: {} as never, clientsMax: 4 },
+    { backend, metadata: {} as never, settings: {} as never },
     { opened: nothing, responded: nothing, closed: nothing },
-    { ...access, checkOwner: nothing } as never
+    { ...access, checkOwner: nothing } as never,
+    4
   )
   t.teardown(() => clients.close().then(() => backend.close()))
   const isAdmitted = (user: string, clientId: string) =>

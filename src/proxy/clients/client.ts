@@ -6,8 +6,8 @@ import {
 } from '../../client/parts.ts'
 import { MemoryReservation, Mutex, reasonOf } from '../../platform/index.ts'
 import { CallPool } from '../grpc/callMemory.ts'
-import type { TelemetryStream } from '../handlers.ts'
 import type { Rotation } from '../receive/rotation.ts'
+import type { TelemetryStream } from '../telemetryStream.ts'
 import type { Draft, TelemetryCommand } from '../wire/index.ts'
 import type { ClientProfile, ConsumerProfile } from './clientProfile.ts'
 

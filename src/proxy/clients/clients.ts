@@ -3,11 +3,11 @@ import type { GrantedPermissions } from '../../gateway/index.ts'
 import { CONNECTIONS_FACTOR, type Timer } from '../../platform/index.ts'
 import { checkProfile, type ProxyAccess, userOf } from '../access.ts'
 import type { Call } from '../call.ts'
-import type { TelemetryStream } from '../handlers.ts'
 import { checkLiteMode } from '../lite/liteGroups.ts'
 import type { Metadata } from '../metadata.ts'
 import type { ProxySettings } from '../settings.ts'
 import { CallRejection, OK } from '../status.ts'
+import type { TelemetryStream } from '../telemetryStream.ts'
 import { Code, type Read, type Settings, type TelemetryCommand } from '../wire/index.ts'
 import { ProxyClient } from './client.ts'
 import {
@@ -28,6 +28,13 @@ const IDLE_MS = 120_000
 const SWEEP_MS = 5_000
 const RESEND_MS = 1_000
 
+export interface ClientsContext {
+  readonly settings: ProxySettings
+  /** Connections to brokers and name servers that all clients share. */
+  readonly backend: Backend
+  readonly metadata: Metadata
+}
+
 /** Notified of messages on a client's stream other than settings, and of its end. */
 export interface ClientsListener {
   responded(client: ProxyClient, command: Read<typeof TelemetryCommand>): void
@@ -43,9 +50,7 @@ export interface ClientsListener {
  */
 export class Clients {
   readonly #options: ResolvedOptions
-  readonly #backend: Backend
-  readonly #metadata: Metadata
-  readonly #settings: ProxySettings
+  readonly #context: ClientsContext
   readonly #listener: ClientsListener
   readonly #access: ProxyAccess | null
   readonly #clients = new Map<string, ProxyClient>()
@@ -56,24 +61,13 @@ export class Clients {
   /** `access` authorizes clients; null for no access control. */
   constructor(
     options: ResolvedOptions,
-    {
-      backend,
-      metadata,
-      settings,
-      clientsMax = CLIENTS_MAX
-    }: {
-      backend: Backend
-      metadata: Metadata
-      settings: ProxySettings
-      clientsMax?: number
-    },
+    context: ClientsContext,
     listener: ClientsListener,
-    access: ProxyAccess | null
+    access: ProxyAccess | null,
+    clientsMax = CLIENTS_MAX
   ) {
     this.#options = options
-    this.#backend = backend
-    this.#metadata = metadata
-    this.#settings = settings
+    this.#context = context
     const { state } = options.platform.memory.shares
     this.#clientsMax = Math.min(clientsMax, Math.floor(state.limitBytes / 2 / CLIENT_BYTES))
     state.track(() => this.#clients.size * CLIENT_BYTES)
@@ -198,7 +192,7 @@ export class Clients {
     const nowMs = Math.round(this.#options.platform.clock.wallMs())
     const profile = profileOf(settings, nowMs)
     if (pass !== undefined) await checkProfile(pass, profile)
-    const group = profile.group === null ? null : await this.#metadata.group(profile.group)
+    const group = profile.group === null ? null : await this.#context.metadata.group(profile.group)
     if (profile.group !== null) checkLiteMode(profile, group!)
     // The stream may have ended, and another user may have connected, meanwhile.
     if (stream.isOver) throw new CallRejection(Code.BAD_REQUEST, 'the stream has ended')
@@ -207,7 +201,7 @@ export class Clients {
     client.seenMs = this.#nowMs()
     client.attach(stream)
     return group === null
-      ? producerSettings(settings, this.#settings)
+      ? producerSettings(settings, this.#context.settings)
       : consumerSettings(settings, group)
   }
 
@@ -220,7 +214,7 @@ export class Clients {
     }
     if (known?.user !== user) this.#checkCapacity(user)
     if (known !== undefined) void this.remove(id)
-    const client = new ProxyClient(this.#options, this.#backend, id, user, profile)
+    const client = new ProxyClient(this.#options, this.#context.backend, id, user, profile)
     this.#clients.set(id, client)
     this.#listener.opened(client)
     return client

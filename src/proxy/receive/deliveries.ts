@@ -3,17 +3,18 @@ import {
   changeInvisibleTime,
   ITSELF,
   isNotInFlight,
+  LEADER_WITHIN_MS,
+  type PopDelivery,
   type PopLeases,
   withFailoverRetries
 } from '../../client/parts.ts'
+import { sendToDeadLetters } from '../../gateway/index.ts'
 import { decodeStoredMessage, popRetryTopics, RequestCode } from '../../protocol/index.ts'
 import type { Call } from '../call.ts'
 import { CallRejection, rejectionOf } from '../status.ts'
 import { Code } from '../wire/index.ts'
 import { type Receipt, receiptText } from './receipts.ts'
 
-/** Time to wait for a new leader before the client gets an error, ms. */
-const LEADER_TIMEOUT_MS = 10_000
 /** Margin for the response before the client's deadline, ms. */
 const RESPONSE_MARGIN_MS = 200
 /**
@@ -21,16 +22,9 @@ const RESPONSE_MARGIN_MS = 200
  * own limit for an append; `LeaderWatch` ends the wait at a dead leader.
  */
 const WHOLE_MESSAGE = { timeoutMs: 120_000 }
-/** The delay level that dead-letters a message. */
-const DEAD_LEVEL = -1
 
 /** Group, topic and user of a delivery. */
-export interface Owner {
-  readonly group: string
-  readonly topic: string
-  /** Empty without access control. */
-  readonly user: string
-}
+export type Owner = Pick<PopDelivery, 'group' | 'topic' | 'user'>
 
 /**
  * Requests to brokers about delivered messages. Each rejects with a CallRejection or a ClientError.
@@ -51,57 +45,33 @@ export class Deliveries {
 
   /** Returns the time that a call may wait for a new leader, ms. */
   timeoutOf(call: Call): number {
-    return Math.min(LEADER_TIMEOUT_MS, call.deadlineMs - this.nowMs() - RESPONSE_MARGIN_MS)
+    return Math.min(LEADER_WITHIN_MS, call.deadlineMs - this.nowMs() - RESPONSE_MARGIN_MS)
   }
 
   async acknowledge(
     { group, topic, user }: Owner,
     { brokerName, handle, liteTopic }: Receipt,
-    withinMs = LEADER_TIMEOUT_MS
+    withinMs = LEADER_WITHIN_MS
   ): Promise<void> {
     await this.#request(topic, brokerName, withinMs, () =>
       this.#leases.acknowledgeAndWait({ group, topic, user, brokerName, handle, liteTopic })
     )
   }
 
-  /** Redelivers the message after `invisibleMs` from now. Resolves to the new receipt. */
-  changeInvisibility(
-    owner: Owner,
-    receipt: Receipt,
-    invisibleMs: number,
-    withinMs = LEADER_TIMEOUT_MS,
-    suspends = false
-  ): Promise<string> {
-    const how = { invisibleMs, withinMs, keepsHandle: false, suspends }
-    return this.#change(owner, receipt, how)
-  }
-
   /**
-   * As `changeInvisibility`, but the given receipt stays valid at brokers of LedgerMQ, so that any
-   * proxy can acknowledge with it. These brokers reject messages that are no longer in flight
+   * Redelivers the message after `invisibleMs` from now. Resolves to the new receipt.
+   *
+   * With `keepsHandle`, the given receipt stays valid at brokers of LedgerMQ, so that any proxy can
+   * acknowledge with it. These brokers reject messages that are no longer in flight
    * (INVALID_RECEIPT_HANDLE).
    */
-  renew(
-    owner: Owner,
-    receipt: Receipt,
-    invisibleMs: number,
-    withinMs = LEADER_TIMEOUT_MS
-  ): Promise<string> {
-    return this.#change(owner, receipt, { invisibleMs, withinMs, keepsHandle: true })
-  }
-
-  async #change(
+  async changeInvisibility(
     { group, topic, user }: Owner,
-    receipt: Receipt,
-    how: {
-      invisibleMs: number
-      withinMs: number
-      keepsHandle: boolean
-      suspends?: boolean
-    }
+    { handle, brokerName, commitLogOffset, liteTopic }: Receipt,
+    invisibleMs: number,
+    how: { withinMs?: number; keepsHandle?: boolean; suspends?: boolean } = {}
   ): Promise<string> {
-    const { handle, brokerName, commitLogOffset, liteTopic } = receipt
-    const { invisibleMs, withinMs, ...more } = how
+    const { withinMs = LEADER_WITHIN_MS, ...more } = how
     const changed = await this.#request(topic, brokerName, withinMs, () =>
       changeInvisibleTime(
         this.#backend.actingFor(user),
@@ -143,29 +113,15 @@ export class Deliveries {
    * leaves two copies, never none.
    */
   async deadLetter(owner: Owner, receipt: Receipt, messageId: string): Promise<void> {
-    const { group, topic, user } = owner
-    const { brokerName, commitLogOffset } = receipt
+    const { topic } = owner
+    const { brokerName, handle, commitLogOffset } = receipt
     if (commitLogOffset === null)
       throw new CallRejection(Code.INVALID_RECEIPT_HANDLE, 'commit log offset is empty')
     // Not retried: a copy whose response was lost would be stored twice.
     await this.#request(topic, brokerName, 0, async () => {
       const address = await this.#backend.leader(topic, brokerName)
-      await this.#backend.actingFor(user).caller.request(
-        address,
-        RequestCode.CONSUMER_SEND_MSG_BACK,
-        {
-          offset: commitLogOffset,
-          group,
-          delayLevel: DEAD_LEVEL,
-          originMsgId: messageId,
-          originTopic: topic,
-          unitMode: false,
-          maxReconsumeTimes: 0,
-          extraInfo: receipt.handle,
-          bname: brokerName
-        },
-        WHOLE_MESSAGE
-      )
+      const message = { ...owner, brokerName, handle, commitLogOffset, messageId }
+      await sendToDeadLetters(this.#backend, address, message, WHOLE_MESSAGE)
     })
     await this.acknowledge(owner, receipt, WHOLE_MESSAGE.timeoutMs)
   }

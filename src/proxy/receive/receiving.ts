@@ -13,7 +13,6 @@ import { Deliveries, type Owner } from './deliveries.ts'
 import { checkInvisible, INVISIBLE_MAX_MS, RENEWED_INVISIBLE_MS } from './polling.ts'
 import { pushedAttemptOf, type Receipt, readReceipt } from './receipts.ts'
 import { Receiver } from './receiver.ts'
-import { Relays } from './relays.ts'
 import { LEASE_OPTIONS, Renewals } from './renewals.ts'
 
 /** Maximum number of messages in one AckMessage. Clients receive 32 at most. */
@@ -31,7 +30,6 @@ export class Receiving {
   readonly #deliveries: Deliveries
   readonly #renewals: Renewals
   readonly #receiver: Receiver
-  readonly #relays: Relays
   /** Those in progress. Clients repeat a slow call, and each repeat would store another copy. */
   readonly #deadLetterings = new Map<string, Promise<void>>()
 
@@ -55,7 +53,6 @@ export class Receiving {
       }
     })
     this.#receiver = new Receiver(context, this.#deliveries, this.#renewals)
-    this.#relays = new Relays(backend, context.metadata)
   }
 
   readonly ReceiveMessage: Handlers['ReceiveMessage'] = (request, call, memory) =>
@@ -89,19 +86,12 @@ export class Receiving {
   ) => {
     const owner = ownerOf(request, call)
     const invisibleMs = await this.#invisibleMs(owner, request)
-    const receiptHandle = await this.#withRenewalPaused(
-      owner,
-      call,
-      request.receiptHandle,
-      receipt =>
-        this.#deliveries.changeInvisibility(
-          owner,
-          receipt,
-          invisibleMs,
-          this.#deliveries.timeoutOf(call),
-          request.suspend === true
-        )
-    )
+    const change = (receipt: Receipt): Promise<string> =>
+      this.#deliveries.changeInvisibility(owner, receipt, invisibleMs, {
+        withinMs: this.#deliveries.timeoutOf(call),
+        suspends: request.suspend === true
+      })
+    const receiptHandle = await this.#withRenewalPaused(owner, call, request.receiptHandle, change)
     return { status: OK, receiptHandle }
   }
 
@@ -123,17 +113,7 @@ export class Receiving {
       return { status: OK }
     }
 
-  opened(client: ProxyClient): void {
-    this.#relays.opened(client)
-  }
-
-  /** Handles messages on a client's stream other than settings. */
-  responded(client: ProxyClient, command: Parameters<Relays['responded']>[1]): void {
-    this.#relays.responded(client, command)
-  }
-
   closed(client: ProxyClient): void {
-    this.#relays.closed(client)
     this.#renewals.release(client.id)
   }
 
@@ -183,8 +163,8 @@ export class Receiving {
       const receipt = readReceipt(current, this.#deliveries.nowMs())
       if (!receipt.isUncertain) return receipt
       // Another proxy delivered the message and may have renewed it.
-      const timeoutMs = this.#deliveries.timeoutOf(call)
-      const renewed = this.#deliveries.renew(owner, receipt, RENEWED_INVISIBLE_MS, timeoutMs)
+      const how = { withinMs: this.#deliveries.timeoutOf(call), keepsHandle: true }
+      const renewed = this.#deliveries.changeInvisibility(owner, receipt, RENEWED_INVISIBLE_MS, how)
       return readReceipt(await renewed, 0)
     } catch (error) {
       this.#renewals.endPause(call.clientId, original, true)

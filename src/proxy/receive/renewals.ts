@@ -1,5 +1,11 @@
 import type { Lease, LeaseHolder, PopLeases } from '../../client/parts.ts'
-import { type Clock, type Logger, type MemoryShare, reasonOf } from '../../platform/index.ts'
+import {
+  addToCount,
+  type Clock,
+  type Logger,
+  type MemoryShare,
+  reasonOf
+} from '../../platform/index.ts'
 import type { Owner } from './deliveries.ts'
 import { RENEWED_INVISIBLE_MS } from './polling.ts'
 import { type Receipt, readReceipt, receiptText } from './receipts.ts'
@@ -222,9 +228,7 @@ export class Renewals {
   }
 
   #addCount({ account }: Consumer, change: number): void {
-    const count = (this.#countByAccount.get(account) ?? 0) + change
     this.#count += change
-    if (count > 0) this.#countByAccount.set(account, count)
-    else this.#countByAccount.delete(account)
+    addToCount(this.#countByAccount, account, change)
   }
 }
