@@ -2,7 +2,7 @@
 import t, { type Test } from 'tap'
 import { ROCKSDB_HALF } from '../../src/migration/files/recordKinds.ts'
 import { RemoteBroker } from '../../src/migration/live/remoteBroker.ts'
-import { changedSettings } from '../../src/migration/live/state.ts'
+import { CHANGED_SETTINGS } from '../../src/migration/live/state.ts'
 import { remoteReader } from '../../src/migration/verify/side.ts'
 import {
   propertiesText,
@@ -123,7 +123,7 @@ t.test('an aborted cutover delivers the timers that RocksDB has discarded, once'
       : null
   for (const run of ['first', 'second']) {
     t.match(await migrate('cutover', broker), { status: 1, text: /it fails/ })
-    await until(() => changedSettings(broker.store) === null)
+    await until(() => CHANGED_SETTINGS.get(broker.store) === null)
     const found = await new TestClient(t, master.address).read('Popped', 0, end)
     t.equal(found.filter(({ body }) => String(body) === 'twin').length, 2, `after the ${run}`)
   }

@@ -24,7 +24,7 @@ for (const [added, read] of [
     const receive = (): void => {
       const part = Buffer.from(log.bytes.subarray(sent, Math.min(sent + added, log.end)))
       queue.add(part)
-      queue.deliver()
+      queue.wake()
       sent += part.length
       part.fill(0)
     }

@@ -2,7 +2,7 @@
 import t, { type Test } from 'tap'
 import type { Broker } from '../../src/broker/index.ts'
 import { ServedQueues } from '../../src/migration/files/servedQueues.ts'
-import { storeOffsets } from '../../src/migration/verify/side.ts'
+import { offsetsIn } from '../../src/migration/files/sourceSettings.ts'
 import { silentLogger } from '../../src/platform/index.ts'
 import { RequestCode, ResponseCode, response } from '../../src/protocol/index.ts'
 import { halt, newDirectory, platform, startBroker, TestClient } from '../broker/helpers.ts'
@@ -136,10 +136,10 @@ t.test('consumer offsets that the master has lost are deleted in the copy', asyn
   )
   const broker = await copyOf(t, master.address)
   await caughtUp(broker)
-  t.equal(storeOffsets(broker.store).length, 3)
+  t.equal(offsetsIn(broker.store.tables.offsets).length, 3)
   table = `"${TOPIC}@Readers":{1:4}`
   await cutOver(t, broker)
-  t.strictSame(storeOffsets(broker.store), [
+  t.strictSame(offsetsIn(broker.store.tables.offsets), [
     { group: 'Readers', topic: TOPIC, queueId: 1, offset: 4 }
   ])
 })

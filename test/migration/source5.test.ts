@@ -6,7 +6,7 @@ import { runMqadmin } from '../../src/admin/index.ts'
 import { STORE_COMMANDS } from '../../src/launch/commands/storeCommands.ts'
 import { planImport } from '../../src/migration/index.ts'
 import { RemoteBroker } from '../../src/migration/live/remoteBroker.ts'
-import { changedSettings } from '../../src/migration/live/state.ts'
+import { CHANGED_SETTINGS } from '../../src/migration/live/state.ts'
 import {
   propertiesText,
   RequestCode,
@@ -164,7 +164,7 @@ t.test('an aborted cutover has the master retry the POP messages that fell due',
       ? 'it fails'
       : null
   t.match(await attempt('migrate', 'cutover', '-b', broker.address), { status: 1 })
-  await until(() => changedSettings(broker.store) === null)
+  await until(() => CHANGED_SETTINGS.get(broker.store) === null)
   t.strictSame(handles, ['0 1000 2000 0 0 broker-a 0 1'])
 })
 

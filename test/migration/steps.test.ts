@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { isDeepStrictEqual } from 'node:util'
 import t, { type Test } from 'tap'
-import { changedSettings, recordChanged } from '../../src/migration/live/state.ts'
+import { CHANGED_SETTINGS } from '../../src/migration/live/state.ts'
 import { pause } from '../../src/platform/index.ts'
 import {
   type AuditEvent,
@@ -182,7 +182,7 @@ t.test('the recovery from an earlier cutover does not undo the next one', thorou
   const { store } = broker
   const port = master.settings.get('listenPort')
   const settings = { brokerPermission: '6' }
-  await store.execute(recordChanged({ master: master.address, settings, names: {} }))
+  await store.execute(CHANGED_SETTINGS.put({ master: master.address, settings, names: {} }))
   // The first recovery stalls before its last write, until the cutover has announced itself.
   const announced = new Promise<void>(resolve => {
     master.configured = () => master.settings.get('listenPort') !== port && resolve()
@@ -190,7 +190,7 @@ t.test('the recovery from an earlier cutover does not undo the next one', thorou
   let isStalled = false
   const execute = store.execute.bind(store)
   store.execute = async command => {
-    if (!isStalled && isDeepStrictEqual(command, recordChanged(null))) {
+    if (!isStalled && isDeepStrictEqual(command, CHANGED_SETTINGS.put(null))) {
       isStalled = true
       await Promise.race([announced, pause(platform.clock, 4_000)])
     }
@@ -200,7 +200,7 @@ t.test('the recovery from an earlier cutover does not undo the next one', thorou
   await until(() => isStalled)
   broker.migration!.lead()
   t.match(await attempt('migrate', 'cutover', '-b', broker.address), { status: 0 })
-  await until(() => changedSettings(store) === null)
+  await until(() => CHANGED_SETTINGS.get(store) === null)
   t.equal(master.settings.get('brokerName'), 'broker-a-replaced')
 })
 

@@ -77,13 +77,11 @@ export function rollbackProblems(
 }
 
 export function topicWarnings({ topics }: SharedSettings): string[] {
-  const warnings: string[] = []
   const expiring = [...topics.values()].filter(topic => timeToLiveMs(topic) > 0)
-  if (expiring.length > 0)
-    warnings.push(
-      `After the cutover, consumers skip messages that are older than reserve.time in these topics. To prevent that, remove the attribute: ${namesText(expiring.map(({ topicName }) => topicName))}`
-    )
-  return warnings
+  if (expiring.length === 0) return []
+  return [
+    `After the cutover, consumers skip messages that are older than reserve.time in these topics. To prevent that, remove the attribute: ${namesText(expiring.map(({ topicName }) => topicName))}`
+  ]
 }
 
 export function clientWarnings({

@@ -6,7 +6,6 @@ import type { Disk, DiskFile, Platform } from '../../platform/index.ts'
 import {
   type Balance,
   ConsumerOffsetSerializeWrapper,
-  getInt32,
   getInt64,
   getPhysicalOffset,
   getQueueId,
@@ -23,12 +22,14 @@ import {
   TopicQueueMappingSerializeWrapper
 } from '../../protocol/index.ts'
 import { assertFileLayout } from '../layouts.ts'
+import { queueCount } from '../queueRanges.ts'
+import { splitMessages } from '../verify/compareMessages.ts'
 import { ExportBalance } from './exportBalance.ts'
 import { TRANSACTION_GROUP } from './loggedTransactions.ts'
 import { isRocketMqStateTopic } from './logScan.ts'
 import { Numbering } from './numbering.ts'
 import { LIGHT_OFFSETS, type SettingsFiles } from './sourceFiles.ts'
-import { SourceError, SourceLog } from './sourceLog.ts'
+import { type LogEndPosition, SourceError, SourceLog } from './sourceLog.ts'
 import { parseSettings, readSettings } from './sourceSettings.ts'
 
 /** Minimum size of RocketMQ's marker for the unused end of a file (`END_FILE_MIN_BLANK_LENGTH`). */
@@ -91,10 +92,10 @@ export async function exportStore(
     balance.see(record, 0)
   }
   try {
-    for (const { topicName, readQueueNums, writeQueueNums } of settings.topics.values()) {
+    for (const [topicName, topic] of settings.topics) {
       if (isRocketMqStateTopic(topicName)) continue
       const ends = Array.from(
-        { length: Math.max(readQueueNums, writeQueueNums) },
+        { length: queueCount(topic) },
         (_, queueId) => before.queueEnds.get(topicName)?.get(queueId) ?? 0
       )
       const queues = ends.map((end, queueId) => read(topicName, queueId, end))
@@ -161,9 +162,7 @@ async function* inLogOrder(queues: readonly AsyncIterable<Buffer>[]): AsyncGener
 }
 
 async function* messagesOf(queue: AsyncIterable<Buffer>): AsyncGenerator<Buffer, undefined> {
-  for await (const bytes of queue)
-    for (let at = 0; at < bytes.length; at += getInt32(bytes, at))
-      yield bytes.subarray(at, at + getInt32(bytes, at))
+  for await (const bytes of queue) yield* splitMessages(bytes)
 }
 
 function positionOf(message: Buffer): number {
@@ -206,9 +205,6 @@ async function rewindCheckpoint(
 class LogEnd {
   readonly #disk: Disk
   readonly #log: SourceLog
-  /** Directory of the last file. */
-  readonly #directory: string
-  readonly #fileBytes: number
   #file: DiskFile
   /** Log position of the file's first byte. */
   #filePosition: number
@@ -217,27 +213,15 @@ class LogEnd {
   /** Files that this export created. RocketMQ preallocates one or two, and expects no more. */
   readonly #created = new Set<string>()
   /** Position of the first appended message. */
-  readonly #start: { readonly filePosition: number; readonly at: number }
+  readonly #start: LogEndPosition
 
-  private constructor(
-    disk: Disk,
-    o: {
-      log: SourceLog
-      directory: string
-      fileBytes: number
-      file: DiskFile
-      filePosition: number
-      at: number
-    }
-  ) {
+  private constructor(disk: Disk, log: SourceLog, file: DiskFile, start: LogEndPosition) {
     this.#disk = disk
-    this.#log = o.log
-    this.#directory = o.directory
-    this.#fileBytes = o.fileBytes
-    this.#file = o.file
-    this.#filePosition = o.filePosition
-    this.#at = o.at
-    this.#start = { filePosition: o.filePosition, at: o.at }
+    this.#log = log
+    this.#file = file
+    this.#filePosition = start.filePosition
+    this.#at = start.at
+    this.#start = start
   }
 
   static async open(disk: Disk, root: string, paths?: string): Promise<LogEnd> {
@@ -246,8 +230,8 @@ class LogEnd {
       throw new SourceError(
         `${root} is the store of a DLedger node: messages can only be exported to the store of a plain master`
       )
-    const { path, ...end } = await log.end()
-    const file = await disk.open(path)
+    const end = await log.end()
+    const file = await disk.open(end.path)
     const tail = Buffer.alloc(CHECKSUM.bytes)
     await file.read(tail, 0, tail.length, Math.max(0, end.at - tail.length))
     if (tail.includes(CHECKSUM.name)) {
@@ -256,12 +240,12 @@ class LogEnd {
         `the messages of ${root} have checksums (enabledAppendPropCRC), and RocketMQ may discard exported ones, which have none: start it, and run migrate rollback`
       )
     }
-    return new LogEnd(disk, { ...end, log, directory: dirname(path), file })
+    return new LogEnd(disk, log, file, end)
   }
 
   /** Appends a message, and writes its position into it. */
   async append(message: Buffer): Promise<void> {
-    if (this.#at + message.length + BLANK_BYTES_MIN > this.#fileBytes) await this.#nextFile()
+    if (this.#at + message.length + BLANK_BYTES_MIN > this.#start.fileBytes) await this.#nextFile()
     putPhysicalOffset(message, 0, this.#filePosition + this.#at)
     await this.#file.write([message], this.#at)
     this.#at += message.length
@@ -270,32 +254,32 @@ class LogEnd {
   async close(): Promise<void> {
     await this.#file.datasync()
     await this.#file.close()
-    await this.#disk.syncDirectory(this.#directory)
+    await this.#disk.syncDirectory(dirname(this.#start.path))
   }
 
   /** Removes everything that was appended, and closes the log. */
   async rollBack(): Promise<void> {
     while (this.#filePosition > this.#start.filePosition) {
       await this.#file.truncate(0)
-      await this.#file.truncate(this.#fileBytes)
+      await this.#file.truncate(this.#start.fileBytes)
       await this.#file.close()
       if (this.#created.has(this.#path())) await this.#disk.remove(this.#path())
-      this.#filePosition -= this.#fileBytes
+      this.#filePosition -= this.#start.fileBytes
       this.#file = await this.#disk.open(this.#path())
     }
     await this.#file.truncate(this.#start.at)
-    await this.#file.truncate(this.#fileBytes)
+    await this.#file.truncate(this.#start.fileBytes)
     await this.close()
   }
 
   /** Returns the path of the current file. */
   #path(): string {
     const name = String(this.#filePosition).padStart(20, '0')
-    return this.#log.pathOf(this.#filePosition) ?? join(this.#directory, name)
+    return this.#log.pathOf(this.#filePosition) ?? join(dirname(this.#start.path), name)
   }
 
   async #nextFile(): Promise<void> {
-    const left = this.#fileBytes - this.#at
+    const left = this.#start.fileBytes - this.#at
     if (left > 0) {
       const blank = Buffer.alloc(BLANK_BYTES_MIN)
       putInt32(blank, 0, left)
@@ -303,10 +287,10 @@ class LogEnd {
       await this.#file.write([blank], this.#at)
     }
     await this.close()
-    this.#filePosition += this.#fileBytes
+    this.#filePosition += this.#start.fileBytes
     this.#at = 0
     if (!(await this.#disk.exists(this.#path()))) this.#created.add(this.#path())
     this.#file = await this.#disk.open(this.#path(), { create: true })
-    await this.#file.truncate(this.#fileBytes)
+    await this.#file.truncate(this.#start.fileBytes)
   }
 }

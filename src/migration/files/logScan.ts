@@ -1,11 +1,6 @@
 /** The first of two passes over a RocketMQ log: determines which messages to import. */
-import {
-  ByteRange,
-  getBodyRange,
-  MessageSysFlag,
-  type RecordCounts,
-  type Tally
-} from '../../protocol/index.ts'
+import { getOrInsert } from '../../platform/index.ts'
+import { MessageSysFlag, type RecordCounts, type Tally } from '../../protocol/index.ts'
 import type { ConsumerOffset } from '../../store/index.ts'
 import {
   belongsToQueue,
@@ -23,9 +18,10 @@ import { SourceError, type SourceLog } from './sourceLog.ts'
 import type { SourceSettings } from './sourceSettings.ts'
 import { decodeView, readTimer, retryDigest } from './sourceTimer.ts'
 
-/** Whether the topic contains POP checkpoints. */
-export function isReviveTopic(topic: string): boolean {
-  return stateIn(topic) === 'pops'
+/** Like `recordKind`, but a POP checkpoint in the timer wheel counts as a POP record. */
+export function kindOfRecord(topic: string, message: StoredMessageView): keyof RecordCounts {
+  const isPop = topic === TIMER_TOPIC && stateIn(readTimer(message).topic) === 'pops'
+  return isPop ? 'pops' : recordKind(topic)
 }
 
 /** Whether RocketMQ uses the topic for state that is kept elsewhere or renumbered here. */
@@ -120,8 +116,6 @@ class Scanner {
   readonly #records = { ...NO_RECORDS }
   readonly #pops = new PopsInFlight()
   readonly #message = new StoredMessageView()
-  readonly #range = new ByteRange()
-  #bytes: Buffer = Buffer.alloc(0)
   #byte = 0
   /** Delayed messages that were delivered, and records that belong to no queue. */
   #spent = 0
@@ -141,7 +135,6 @@ class Scanner {
 
   see(bytes: Buffer, at: number, byte: number): void {
     const message = this.#message
-    this.#bytes = bytes
     message.read(bytes, at, bytes.length)
     message.scanProperties()
     const topic = bytes.toString('utf8', message.topicStart, message.topicEnd)
@@ -149,12 +142,11 @@ class Scanner {
     this.#endPosition = Math.max(this.#endPosition, message.physicalOffset + message.size)
     if (this.#firstTimeMs === 0) this.#firstTimeMs = message.storeTimestamp
     this.#byte = byte
-    const isPop = topic === TIMER_TOPIC && isReviveTopic(readTimer(message).topic)
-    const kind = isPop ? 'pops' : recordKind(topic)
+    const kind = kindOfRecord(topic, message)
     this.#records[kind] += 1
     this.#transactions.see(topic, message)
     this.#timers.see(topic, message, byte)
-    if (kind === 'pops') this.#seePop()
+    if (kind === 'pops') this.#pops.add(bytes, message)
     if (kind !== 'queues') return
     if (!this.#settings.topics.has(topic)) this.#unknown += 1
     else if (isQueued(topic, message.sysFlag)) this.#seeOrdinary(topic, byte)
@@ -175,11 +167,7 @@ class Scanner {
     this.#pops.seeQueued(topic, this.#message)
     this.#importedBytes += this.#message.size
     if (this.#message.lightOffsetsEnd > 0 && feedsLightQueues(topic)) this.#hasLightQueues = true
-    let queues = this.#queues.get(topic)
-    if (queues === undefined) {
-      queues = new Map()
-      this.#queues.set(topic, queues)
-    }
+    const queues = getOrInsert(this.#queues, topic, () => new Map())
     const queue = queues.get(queueId)
     const next = queueOffset + 1
     if (queue === undefined || queueOffset < queue.next) {
@@ -201,11 +189,6 @@ class Scanner {
     queue.lastTimeMs = lastTimeMs
   }
 
-  #seePop(): void {
-    const { tagsStart, tagsEnd, physicalOffset } = this.#message
-    this.#pops.add(this.#bytes.toString('latin1', tagsStart, tagsEnd), this.#body(), physicalOffset)
-  }
-
   /** Ends the popped messages that have a retry. Reads the log again to compare them. */
   async settlePops(log: SourceLog): Promise<void> {
     if (this.#pops.retryCount === 0) return
@@ -224,11 +207,6 @@ class Scanner {
       ({ topic, queueId }) => this.#queues.get(topic)?.get(queueId)?.first ?? 0,
       async ({ topic, queueId }, offset) => digests.get(`${topic}/${queueId}/${offset}`) ?? null
     )
-  }
-
-  #body(): Buffer {
-    getBodyRange(this.#bytes, this.#message.at, this.#range)
-    return this.#bytes.subarray(this.#range.start, this.#range.end)
   }
 
   /**

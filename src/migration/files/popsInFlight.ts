@@ -1,4 +1,6 @@
 import {
+  ByteRange,
+  getBodyRange,
   type JsonObject,
   type JsonValue,
   MessageProperty,
@@ -11,6 +13,7 @@ import { propertyOf, type StoredMessageView } from '../../store/parts.ts'
 import { decodeView, retryDigest } from './sourceTimer.ts'
 
 const firstPopName = Buffer.from(MessageProperty.FIRST_POP_TIME)
+const body = new ByteRange()
 
 /** The messages of one queue that a request has popped. */
 export interface Batch extends Omit<ConsumerOffset, 'offset'> {
@@ -51,11 +54,13 @@ export class PopsInFlight {
     this.#retriedMs = Math.max(this.#retriedMs, message.storeTimestamp)
   }
 
-  /** Adds the record of the revive topic at a log position. `tags`: ck, ack or bAck. */
-  add(tags: string, body: Buffer, position: number): void {
+  /** Adds a record for a revive topic, whose properties are scanned. Its tag: ck, ack or bAck. */
+  add(bytes: Buffer, message: StoredMessageView): void {
+    const tags = bytes.toString('latin1', message.tagsStart, message.tagsEnd)
+    getBodyRange(bytes, message.at, body)
     let record: JsonValue
     try {
-      record = parseLenientJson(body.toString('utf8'))
+      record = parseLenientJson(bytes.toString('utf8', body.start, body.end))
     } catch {
       return
     }
@@ -72,7 +77,7 @@ export class PopsInFlight {
       const left = new Set([...(batch?.left ?? []), ...unackedOffsets(fields, start)])
       const popTime = Number(fields['pt'])
       const dueMs = popTime + Number(fields['it'])
-      position = batch?.position ?? position
+      const position = batch?.position ?? message.physicalOffset
       if (left.size > 0)
         this.#batches.set(key, {
           group,

@@ -30,6 +30,8 @@ export interface SourceBlock {
   readonly firstByte: number
 }
 
+export type LogEndPosition = Awaited<ReturnType<SourceLog['end']>>
+
 export class SourceError extends Error {
   override readonly name = 'SourceError'
 }
@@ -40,10 +42,10 @@ export class SourceLog {
   /** Size of all files, including the unused rest of the last. */
   readonly bytes: number
 
-  private constructor(disk: Disk, files: readonly SourceFile[], bytes: number) {
+  private constructor(disk: Disk, files: readonly SourceFile[]) {
     this.#disk = disk
     this.#files = files
-    this.bytes = bytes
+    this.bytes = files.reduce((sum, { bytes }) => sum + bytes, 0)
   }
 
   /**
@@ -90,11 +92,7 @@ export class SourceLog {
           `the log has no file for byte ${end}, between ${file.path} and ${next.path}: if it is on several disks, specify all directories with -l, separated by commas`
         )
     }
-    return new SourceLog(
-      disk,
-      files,
-      files.reduce((sum, { bytes }) => sum + bytes, 0)
-    )
+    return new SourceLog(disk, files)
   }
 
   /** Whether a DLedger node has written the end of the log. */
@@ -190,6 +188,7 @@ class FileReader {
   }
 
   async *blocks(): AsyncGenerator<SourceBlock> {
+    const read = this.#source.isLedger ? ledgerRecordAt : recordAt
     const size = await this.#file.size()
     let window = Buffer.allocUnsafeSlow(Math.min(WINDOW_BYTES, size))
     let start = 0
@@ -202,7 +201,7 @@ class FileReader {
       let at = 0
       let step: RecordStep = null
       for (;;) {
-        step = this.#step(bytes, at, start)
+        step = read(bytes, at, this.#source.firstPosition + start + at)
         if (step === null || step === 'end' || 'blankEnd' in step) break
         if (step.messageAt !== null) starts.push(step.messageAt)
         at = step.next
@@ -218,11 +217,6 @@ class FileReader {
       if (at === 0) window = Buffer.allocUnsafeSlow(Math.min(window.length * 2, size))
       start += at
     }
-  }
-
-  #step(bytes: Buffer, at: number, start: number): RecordStep {
-    const read = this.#source.isLedger ? ledgerRecordAt : recordAt
-    return read(bytes, at, this.#source.firstPosition + start + at)
   }
 }
 

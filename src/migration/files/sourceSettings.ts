@@ -127,7 +127,7 @@ export function parseSettings(files: SettingsFiles): SharedSettings {
   return {
     topics,
     groups: [...groups.subscriptionGroupTable.values()].map(groupSettings),
-    offsets: [...consumerOffsets(files.offsets)],
+    offsets: consumerOffsets(files.offsets),
     delays: new Map(DelayOffsetSerializeWrapper.decode(files.delays).offsetTable),
     modes: new Map(
       [...modes].flatMap(([topic, groups]) =>
@@ -170,17 +170,23 @@ function groupSettings(group: SubscriptionGroupConfig): GroupSettings {
 }
 
 /** Keys are `topic@group`. */
-function* consumerOffsets(json: Buffer): Iterable<ConsumerOffset> {
+export function offsetsIn(
+  table: Iterable<readonly [string, ReadonlyMap<number, number>]>
+): ConsumerOffset[] {
+  return [...table].flatMap(([key, queues]) => {
+    const at = key.lastIndexOf('@')
+    if (at < 0) return []
+    const [topic, group] = [key.slice(0, at), key.slice(at + 1)]
+    return [...queues].map(([queueId, offset]) => ({ group, topic, queueId, offset }))
+  })
+}
+
+function consumerOffsets(json: Buffer): ConsumerOffset[] {
   const { offsetTable, lmqOffsetTable } = ConsumerOffsetSerializeWrapper.decode(json)
   const light = [...(lmqOffsetTable ?? [])].map(
     ([key, offset]) => [key, new Map([[0, offset]])] as const
   )
-  for (const [key, queues] of [...offsetTable, ...light]) {
-    const at = key.lastIndexOf('@')
-    if (at < 0) continue
-    const [topic, group] = [key.slice(0, at), key.slice(at + 1)]
-    for (const [queueId, offset] of queues) yield { group, topic, queueId, offset }
-  }
+  return offsetsIn([...offsetTable, ...light])
 }
 
 /** End of a queue that has files. */

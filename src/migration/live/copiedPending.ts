@@ -8,7 +8,7 @@ import type { Findings } from '../verify/findings.ts'
 import { endedTimers } from './copiedTimers.ts'
 import type { CopyWriter } from './copyWriter.ts'
 import { START_OVER } from './links/logLink.ts'
-import { recordTallied, type Tallied, talliedOf } from './state.ts'
+import { TALLIED, type Tallied } from './state.ts'
 
 const TIMERS_PER_COMMAND = 1_000
 const NOTHING: Tallied = {
@@ -39,7 +39,7 @@ export class CopiedPending {
   constructor(store: Store, writer: CopyWriter) {
     this.#store = store
     this.#writer = writer
-    this.#tallied = talliedOf(store) ?? NOTHING
+    this.#tallied = TALLIED.get(store) ?? NOTHING
     const { records, timers } = this.#tallied
     this.#records = { ...records }
     // A leader may have recorded its counts, and failed before it ended the timers.
@@ -107,7 +107,7 @@ export class CopiedPending {
       transactionsDone: this.transactions.tally().done
     }
     // The position comes first: a delivery that was read twice would end an identical timer too.
-    const commands: Command[] = [recordTallied(this.#tallied)]
+    const commands: Command[] = [TALLIED.put(this.#tallied)]
     const ended = [...rolled, ...done]
     for (let at = 0; at < ended.length; at += TIMERS_PER_COMMAND)
       commands.push({ type: 'timersDone', timers: ended.slice(at, at + TIMERS_PER_COMMAND) })

@@ -1,7 +1,8 @@
 import type { LeaderTerm } from '../../broker/index.ts'
-import { type Clock, pause } from '../../platform/index.ts'
+import { type Clock, type Logger, pause } from '../../platform/index.ts'
 import { CLUSTER, type Command, type Store } from '../../store/index.ts'
 import { type Copies, failureOf } from '../../store/parts.ts'
+import type { RemoteBroker } from './remoteBroker.ts'
 
 /** Maximum number of commands in flight. */
 const COMMANDS_IN_FLIGHT_MAX = 1_000
@@ -9,6 +10,23 @@ const COMMANDS_IN_FLIGHT_MAX = 1_000
 const ENTRIES_IN_FLIGHT_MAX = 16
 /** Pause while the store applies backpressure, ms. */
 const BUSY_MS = 20
+
+/** What the classes that copy a master's log share. */
+export interface CopyParts {
+  readonly store: Store
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly master: RemoteBroker
+  /** All its earlier writes must be applied. */
+  readonly term: LeaderTerm
+  readonly segmentBytes: number
+  /** Start position: at most `copiedTo`, `rewindPosition` and `Tallied.halvesFrom`. */
+  readonly position: number
+  /** First byte that has not been copied before. */
+  readonly copiedTo: number
+  /** Whether the log is that of a DLedger member. */
+  readonly isLedger: boolean
+}
 
 /**
  * Writes a copy into this leader's log. Writes nothing after the leadership has ended or a write
@@ -22,7 +40,7 @@ export class CopyWriter {
   #writes: Promise<unknown>[] = []
   #isBroken = false
 
-  constructor(store: Store, clock: Clock, term: LeaderTerm) {
+  constructor({ store, clock, term }: CopyParts) {
     this.#store = store
     this.#clock = clock
     this.term = term

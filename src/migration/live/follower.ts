@@ -11,13 +11,11 @@ import { ReplicaLink } from './links/replicaLink.ts'
 import { MasterLogCopy } from './masterLogCopy.ts'
 import type { Master, Masters } from './masters.ts'
 import {
-  copiedTerm,
-  copiedTo,
-  popsFrom,
-  rateLimitOf,
-  recordCopied,
-  recordTerm,
-  talliedOf,
+  COPIED_TERM,
+  COPIED_TO,
+  POPS_FROM,
+  RATE_LIMIT,
+  TALLIED,
   updateHasPolicies
 } from './state.ts'
 import { RewindSignal, rewindPosition } from './topicRestarts.ts'
@@ -73,13 +71,13 @@ export class Follower {
 
   /** Next byte of the master's log to copy. */
   get position(): number {
-    return this.copy?.position ?? copiedTo(this.#broker.store) ?? 0
+    return this.copy?.position ?? COPIED_TO.get(this.#broker.store) ?? 0
   }
 
   /** Limit of the copy, MiB per second; 0 if there is none. */
   get rateLimit(): number {
     const { store, config } = this.#broker
-    return rateLimitOf(store) ?? config.values.rocketmqCopyRate
+    return RATE_LIMIT.get(store) ?? config.values.rocketmqCopyRate
   }
 
   /**
@@ -169,8 +167,8 @@ export class Follower {
     const copiedTo = await this.#begin(log)
     await updateHasPolicies(term, store, settings)
     await copyUsers(this.#broker, broker, settings)
-    const pops = hasTimers(settings) ? (popsFrom(store) ?? 0) : Number.POSITIVE_INFINITY
-    const earliest = Math.min(talliedOf(store)?.halvesFrom ?? 0, rewindPosition(store), pops)
+    const pops = hasTimers(settings) ? (POPS_FROM.get(store) ?? 0) : Number.POSITIVE_INFINITY
+    const earliest = Math.min(TALLIED.get(store)?.halvesFrom ?? 0, rewindPosition(store), pops)
     const link = await this.#open(
       master,
       Math.min(copiedTo, Math.max(earliest, log.start)),
@@ -225,7 +223,8 @@ export class Follower {
     let count = 0
     for (;;) {
       this.receivedMs = clock.wallMs()
-      if (link.term > copiedTerm(store)) await this.#term.execute(recordTerm(link.term), CLUSTER)
+      if (link.term > (COPIED_TERM.get(store) ?? 0))
+        await this.#term.execute(COPIED_TERM.put(link.term), CLUSTER)
       await copy.copy(bytes, link.waitingBytes)
       count += bytes.length
       const isLate = clock.monotonicMs() - startMs >= COMMIT_MS
@@ -256,7 +255,7 @@ export class Follower {
   ): LogLink | Promise<LogLink> {
     const { platform, store } = this.#broker
     const { clock, network } = platform
-    const copied = { position: copiedTo, term: copiedTerm(store) }
+    const copied = { position: copiedTo, term: COPIED_TERM.get(store) ?? 0 }
     if (member !== null) return LedgerLink.open({ clock, broker, member, position, copied })
     const port = Number(settings.get('haListenPort'))
     const options = { clock, network, host: broker.host, port, position }
@@ -274,12 +273,12 @@ export class Follower {
   /** Returns the position in the master's log at which the copy continues. */
   async #begin(log: { start: number; end: number }): Promise<number> {
     const { store } = this.#broker
-    const position = copiedTo(store)
+    const position = COPIED_TO.get(store)
     if (position === null) {
       if (store.queues.topics().length > 0)
         throw new Error(`this group has messages of its own: ${START_OVER}`)
       const start = Math.max(0, log.start)
-      await this.#term.execute(recordCopied(start), CLUSTER)
+      await this.#term.execute(COPIED_TO.put(start), CLUSTER)
       return start
     }
     if (position < log.start)

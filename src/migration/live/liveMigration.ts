@@ -31,11 +31,11 @@ import { MasterRelay } from './masterRelay.ts'
 import { Masters } from './masters.ts'
 import { RecentLogRange } from './recentLogRange.ts'
 import {
-  changedSettings,
+  CHANGED_SETTINGS,
   cutoverOf,
   isCutOver,
   isExposed,
-  recordRateLimit,
+  RATE_LIMIT,
   restoreText
 } from './state.ts'
 import { StepRun } from './stepRun.ts'
@@ -125,7 +125,7 @@ class LiveMigration implements Migration {
    */
   forward(handler: Handler, request: RemotingCommand, caller: Caller): null {
     // Until a cutover announces this group, whoever addresses it does not mean RocketMQ.
-    if (!isAdministration(handler) || changedSettings(this.#broker.store) !== null)
+    if (!isAdministration(handler) || CHANGED_SETTINGS.get(this.#broker.store) !== null)
       return this.#openRelay().take(handler, request, caller)
     const remark = `this group only copies ${this.master} until the cutover: make the change there`
     caller.connection.respond(request, response(ResponseCode.SYSTEM_ERROR, remark))
@@ -213,7 +213,7 @@ class LiveMigration implements Migration {
   async limitRate(rateLimit: number): Promise<StepResult> {
     const { term } = this.#broker
     if (!term.isActive) return NOT_LEADER
-    await term.execute(recordRateLimit(rateLimit), CLUSTER)
+    await term.execute(RATE_LIMIT.put(rateLimit), CLUSTER)
     return { refusal: null, text: `the limit is ${rateLimit} MiB per second` }
   }
 
@@ -276,7 +276,7 @@ class LiveMigration implements Migration {
       reason = `${this.master} remains the master: ${reason}${restoreText(store)}`
     if (step === 'rollback') reason = failureText(this.#broker, this.master, reason)
     run.end('failed', reason)
-    const isUnsettled = changedSettings(store) !== null || rollbackOf(store) !== null
+    const isUnsettled = CHANGED_SETTINGS.get(store) !== null || rollbackOf(store) !== null
     if (step !== 'verify' && (isUnsettled || isExposed(store))) this.lead()
   }
 

@@ -1,16 +1,10 @@
-import {
-  ByteRange,
-  decodeStoredMessage,
-  getBodyRange,
-  MessageProperty,
-  RequestCode
-} from '../../protocol/index.ts'
+import { decodeStoredMessage, MessageProperty, RequestCode } from '../../protocol/index.ts'
 import type { Command, ConsumerOffset, Store } from '../../store/index.ts'
 import { propertyOf, type StoredMessageView } from '../../store/parts.ts'
 import { type Batch, PopsInFlight } from '../files/popsInFlight.ts'
 import { retryDigest } from '../files/sourceTimer.ts'
 import type { RemoteBroker } from './remoteBroker.ts'
-import { popsFrom, recordPopsFrom } from './state.ts'
+import { POPS_FROM } from './state.ts'
 
 const deliveredName = Buffer.from(MessageProperty.TIMER_DEQUEUE_MS)
 const RETRIES_MAX = 50_000
@@ -41,7 +35,6 @@ export async function movePopsToLog(master: RemoteBroker): Promise<void> {
 export class LoggedPops {
   readonly #store: Store
   readonly #pops = new PopsInFlight()
-  readonly #body = new ByteRange()
 
   constructor(store: Store) {
     this.#store = store
@@ -57,9 +50,7 @@ export class LoggedPops {
     const tags = bytes.toString('latin1', message.tagsStart, message.tagsEnd)
     // The timer wheel has delivered or rolled a checkpoint that was seen before.
     if (tags === 'ck' && propertyOf(message, deliveredName) !== null) return
-    getBodyRange(bytes, message.at, this.#body)
-    const body = bytes.subarray(this.#body.start, this.#body.end)
-    this.#pops.add(tags, body, message.physicalOffset)
+    this.#pops.add(bytes, message)
   }
 
   /** Remembers a record of a queue if it is the retry of a popped message. */
@@ -97,6 +88,6 @@ export class LoggedPops {
   async progress(position: number): Promise<Command[]> {
     await this.settle()
     const from = Math.min(position, this.#pops.oldestPosition())
-    return from > (popsFrom(this.#store) ?? -1) ? [recordPopsFrom(from)] : []
+    return from > (POPS_FROM.get(this.#store) ?? -1) ? [POPS_FROM.put(from)] : []
   }
 }

@@ -1,5 +1,4 @@
-import type { LeaderTerm } from '../../broker/index.ts'
-import type { Clock, Logger } from '../../platform/index.ts'
+import { getOrInsert } from '../../platform/index.ts'
 import { isSystemTopic, MessageProperty, SystemTopic } from '../../protocol/index.ts'
 import { entryBytesMax } from '../../raft/index.ts'
 import {
@@ -12,8 +11,7 @@ import {
 import { BATCH_BYTES_TARGET, StoredMessageView, TIMER_TOPIC } from '../../store/parts.ts'
 import { EntryBuilder, NO_PAIR, propertyPair } from '../files/entries.ts'
 import { type LightPlacement, LightPlacements } from '../files/lightPlacements.ts'
-import { isQueued, isReviveTopic } from '../files/logScan.ts'
-import { recordKind } from '../files/recordKinds.ts'
+import { isQueued, kindOfRecord } from '../files/logScan.ts'
 import { ledgerRecordAt, recordAt } from '../files/records.ts'
 import { SourceError } from '../files/sourceLog.ts'
 import type { SharedSettings } from '../files/sourceSettings.ts'
@@ -21,13 +19,13 @@ import { readTimer } from '../files/sourceTimer.ts'
 import type { TopicRanges } from '../queueRanges.ts'
 import type { Snapshot } from '../verify/side.ts'
 import { CopiedPending } from './copiedPending.ts'
-import { CopyWriter } from './copyWriter.ts'
+import { type CopyParts, CopyWriter } from './copyWriter.ts'
 import { RecordBuffer } from './links/recordBuffer.ts'
 import { LoggedPops } from './loggedPops.ts'
 import type { RemoteBroker } from './remoteBroker.ts'
 import { clientGroupOffsets, settingsChanges } from './settingsChanges.ts'
 import { StaleQueues } from './staleQueues.ts'
-import { recordCopied } from './state.ts'
+import { COPIED_TO } from './state.ts'
 import { TopicRestarts } from './topicRestarts.ts'
 
 /** Space for the command that records an entry's progress, bytes. */
@@ -68,26 +66,12 @@ export class MasterLogCopy {
   readonly #copiedTo: number
   readonly #light: LightPlacements
 
-  constructor(o: {
-    store: Store
-    clock: Clock
-    logger: Logger
-    master: RemoteBroker
-    /** All its earlier writes must be applied. */
-    term: LeaderTerm
-    segmentBytes: number
-    /** Start position: at most `copiedTo`, `rewindPosition` and `Tallied.halvesFrom`. */
-    position: number
-    /** First byte that has not been copied before. */
-    copiedTo: number
-    /** Whether the log is that of a DLedger member. */
-    isLedger: boolean
-  }) {
+  constructor(o: CopyParts) {
     this.#store = o.store
     this.#master = o.master
     this.#stale = new StaleQueues(o)
-    this.#writer = new CopyWriter(o.store, o.clock, o.term)
-    this.#restarts = new TopicRestarts({ ...o, writer: this.#writer })
+    this.#writer = new CopyWriter(o)
+    this.#restarts = new TopicRestarts(o, this.#writer)
     this.pending = new CopiedPending(o.store, this.#writer)
     this.pops = new LoggedPops(o.store)
     const bytesMax = entryBytesMax(o.segmentBytes)
@@ -133,7 +117,7 @@ export class MasterLogCopy {
   }
 
   #progress(position: number): Command {
-    return recordCopied(Math.max(position, this.#copiedTo))
+    return COPIED_TO.put(Math.max(position, this.#copiedTo))
   }
 
   /**
@@ -230,8 +214,7 @@ export class MasterLogCopy {
     const { queueId, queueOffset, physicalOffset, sysFlag, topicStart, topicEnd } = this.#message
     const topic = bytes.toString('utf8', topicStart, topicEnd)
     this.#message.scanProperties()
-    const isPop = topic === TIMER_TOPIC && isReviveTopic(readTimer(this.#message).topic)
-    const kind = isPop ? 'pops' : recordKind(topic)
+    const kind = kindOfRecord(topic, this.#message)
     this.pending.see(kind, topic, this.#message)
     if (kind === 'pops') {
       this.pops.see(bytes, this.#message)
@@ -328,12 +311,7 @@ export class MasterLogCopy {
   #add(topic: string, pair: Buffer): Promise<void> | null {
     const { queueId, physicalOffset } = this.#message
     const next = this.#next(topic, queueId)
-    let ends = this.#ends.get(topic)
-    if (ends === undefined) {
-      ends = new Map()
-      this.#ends.set(topic, ends)
-    }
-    ends.set(queueId, next + 1)
+    getOrInsert(this.#ends, topic, () => new Map()).set(queueId, next + 1)
     const full = this.#builder.add(this.#message, next, pair)
     return full === null ? null : this.#writer.append(full, this.#progress(physicalOffset))
   }

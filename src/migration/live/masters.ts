@@ -4,7 +4,7 @@ import { assertLiveLayout } from '../layouts.ts'
 import { hasController, readReplicas } from './controller.ts'
 import { LedgerMember, peersOf } from './links/ledgerMember.ts'
 import { BrokerRejection, RemoteBroker } from './remoteBroker.ts'
-import { changedSettings, REPLACED_ID } from './state.ts'
+import { CHANGED_SETTINGS, REPLACED_ID } from './state.ts'
 
 type Dependencies = Pick<MigrationContext, 'config' | 'store' | 'client'>
 
@@ -146,7 +146,7 @@ function checkMaster(
       `it is one of the ${members} members of a DLedger group: list the listenPorts of all members in rocketmqMaster, as host:port;host:port`
     )
   // During a cutover, the master is nominally a slave.
-  if (settings.get('brokerRole') === 'SLAVE' && changedSettings(store) === null)
+  if (settings.get('brokerRole') === 'SLAVE' && CHANGED_SETTINGS.get(store) === null)
     throw new Error(
       member === null
         ? `it is a slave: specify ${hasController(settings) ? 'all brokers of its name' : 'its master'}`

@@ -8,8 +8,7 @@ import {
 } from '../../store/index.ts'
 import { SCHEDULE_TOPIC } from '../../store/parts.ts'
 import { isRocketMqStateTopic } from '../files/logScan.ts'
-import type { SharedSettings } from '../files/sourceSettings.ts'
-import { storeOffsets } from '../verify/side.ts'
+import { offsetsIn, type SharedSettings } from '../files/sourceSettings.ts'
 
 const OFFSETS_PER_COMMAND = 5_000
 
@@ -63,7 +62,7 @@ export function* settingsChanges(
   // The master loses offsets with their topic or group, which may exist again, and in an election.
   const listed = new Set(offsets.map(offsetKey))
   const deleted = new Set<string>()
-  for (const own of storeOffsets({ tables })) {
+  for (const own of offsetsIn(tables.offsets)) {
     const { group, topic } = own
     if (listed.has(offsetKey(own)) || deleted.has(`${topic}@${group}`)) continue
     deleted.add(`${topic}@${group}`)

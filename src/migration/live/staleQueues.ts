@@ -1,11 +1,10 @@
-import type { Clock, Logger } from '../../platform/index.ts'
 import { getBodyCrc, getStoreTimestamp, storedPropertyOf } from '../../protocol/index.ts'
-import type { Store } from '../../store/index.ts'
 import type { StoredMessageView } from '../../store/parts.ts'
 import type { QueueRange } from '../queueRanges.ts'
 import { storeReader } from '../verify/side.ts'
 import { UNIQUE_KEY_NAME } from './copiedTimers.ts'
-import { BrokerRejection, type RemoteBroker } from './remoteBroker.ts'
+import type { CopyParts } from './copyWriter.ts'
+import { BrokerRejection } from './remoteBroker.ts'
 
 /**
  * A replica of RocketMQ keeps the queues of a deleted topic, and serves them once it is elected. If
@@ -14,20 +13,14 @@ import { BrokerRejection, type RemoteBroker } from './remoteBroker.ts'
  * offset in a message may not be the one at which clients find it. The copy follows the queue.
  */
 export class StaleQueues {
-  readonly #store: Store
-  readonly #master: RemoteBroker
-  readonly #clock: Clock
-  readonly #logger: Logger
+  readonly #parts: CopyParts
   /** Queues that ignore offsets which they already have, as far as known since `reset`. */
   readonly #overlapping = new Set<string>()
   /** The master's log is in its queues up to this position. */
   #dispatched = 0
 
-  constructor(o: { store: Store; master: RemoteBroker; clock: Clock; logger: Logger }) {
-    this.#store = o.store
-    this.#master = o.master
-    this.#clock = o.clock
-    this.#logger = o.logger
+  constructor(parts: CopyParts) {
+    this.#parts = parts
   }
 
   /** Discards what the master has reported: a topic may have been deleted since. */
@@ -40,10 +33,10 @@ export class StaleQueues {
     const { queueId, queueOffset, physicalOffset } = message
     const name = `${topic}/${queueId}`
     if (this.#overlapping.has(name)) return true
-    const first = await this.#master.queueStart(topic, queueId)
+    const first = await this.#parts.master.queueStart(topic, queueId)
     if (first === null || first >= physicalOffset) return false
     this.#overlapping.add(name)
-    this.#logger.warn(
+    this.#parts.logger.warn(
       'LMQ8005: The RocketMQ master serves messages of a deleted topic instead of newer ones; the copy does the same',
       { topic, queueId, queueOffset }
     )
@@ -64,7 +57,7 @@ export class StaleQueues {
     const there = await this.#positionAt(topic, message, queueOffset)
     if (there === physicalOffset) return queueOffset
     if (there !== null && there < physicalOffset && queueOffset > 0) return null
-    let { first = 0, end = 0 } = (await this.#master.range(topic, queueId)) ?? {}
+    let { first = 0, end = 0 } = (await this.#parts.master.range(topic, queueId)) ?? {}
     // RocketMQ 5 does not return the positions of expired messages.
     const isBeforeQueue = queueOffset < first
     while (first < end) {
@@ -83,9 +76,10 @@ export class StaleQueues {
     { queueId, physicalOffset }: StoredMessageView,
     offset: number
   ): Promise<number | null> {
+    const { master, clock } = this.#parts
     if (this.#dispatched <= physicalOffset)
-      this.#dispatched = await this.#master.awaitDispatched(physicalOffset + 1, this.#clock)
-    return this.#master.positionAt(topic, queueId, offset)
+      this.#dispatched = await master.awaitDispatched(physicalOffset + 1, clock)
+    return master.positionAt(topic, queueId, offset)
   }
 
   /**
@@ -98,20 +92,20 @@ export class StaleQueues {
     { first, end }: QueueRange,
     position: number
   ): Promise<boolean> {
-    const ownEnd = this.#store.queues.maxOffset(topic, queueId)
-    const next = end > ownEnd ? await this.#master.positionAt(topic, queueId, ownEnd) : null
+    const ownEnd = this.#parts.store.queues.maxOffset(topic, queueId)
+    const next = end > ownEnd ? await this.#parts.master.positionAt(topic, queueId, ownEnd) : null
     return (next !== null && next < position) || this.#differsAt(topic, queueId, first)
   }
 
   /** Whether the two sides have different messages at this offset. */
   async #differsAt(topic: string, queueId: number, offset: number): Promise<boolean> {
-    const own = await storeReader(this.#store)(topic, queueId, offset, 1)
-    const served = await this.#master.pull(topic, queueId, offset, 1).then(
+    const own = await storeReader(this.#parts.store)(topic, queueId, offset, 1)
+    const served = await this.#parts.master.pull(topic, queueId, offset, 1).then(
       ({ bytes, next }) => (next === offset + 1 ? bytes : null),
       (error: unknown) => {
         if (!(error instanceof BrokerRejection)) throw error
         // The topic may be write-only now, and readable later.
-        return this.#master.messageAt(topic, queueId, offset)
+        return this.#parts.master.messageAt(topic, queueId, offset)
       }
     )
     if (!own?.length || !served?.length) return false

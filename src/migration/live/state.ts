@@ -3,49 +3,45 @@ import type { RecordCounts, VerifyReport } from '../../protocol/index.ts'
 import { CLUSTER, type Command, jsonValues, type Store, ValueMap } from '../../store/index.ts'
 
 const { NAMESPACE, NUMBERS, POSITION, ADDRESSES, TAKEN, ROLLBACKS, ROLLBACK } = MigrationValue
-const SETTINGS = new ValueMap(NAMESPACE, jsonValues<ChangedSettings>())
-const CUTOVERS = new ValueMap(NAMESPACE, jsonValues<CutoverRecord>())
-const TALLIES = new ValueMap(NAMESPACE, jsonValues<Tallied>())
-const TALLIED = 'tallied'
-const CUTOVER = 'cutover'
-const RATE_LIMIT = 'rateLimit'
-const TERM = 'term'
-const POPS_FROM = 'popsFrom'
 const POLICIES = 'policies'
 const EXPOSED = 'exposed'
-const ANNOUNCED = 'announced'
 /** Id of a master that was replaced, so that no client finds it. */
 export const REPLACED_ID = '99'
 
-/** Returns the next byte of the master's log to copy; null before the first. */
-export function copiedTo({ tables }: Store): number | null {
-  return NUMBERS.get(tables, POSITION) ?? null
+/** A value of the migration in the replicated state. */
+interface StateValue<Value> {
+  /** Returns null if it is not set. */
+  get(store: Store): Value | null
+  /** Returns the command that sets it; null removes it. */
+  put(value: Value | null): Command
 }
 
-export function recordCopied(position: number): Command {
-  return NUMBERS.put(POSITION, position)
+function stateValue<Value>(
+  key: string,
+  values = new ValueMap(NAMESPACE, jsonValues<Value>())
+): StateValue<Value> {
+  return {
+    get: ({ tables }) => values.get(tables, key) ?? null,
+    put: value => values.put(key, value)
+  }
 }
 
-/** Returns the highest term or epoch of the log that is copied; 0 if it has none. */
-export function copiedTerm({ tables }: Store): number {
-  return NUMBERS.get(tables, TERM) ?? 0
-}
-
-export function recordTerm(term: number): Command {
-  return NUMBERS.put(TERM, term)
-}
-
+/** The next byte of the master's log to copy; null before the first. */
+export const COPIED_TO = stateValue(POSITION, NUMBERS)
+/** The highest term or epoch of the log that is copied; null if it has none. */
+export const COPIED_TERM = stateValue('term', NUMBERS)
 /**
- * Returns a position in the master's log before which no POP checkpoint is in flight; null if none
- * was recorded.
+ * A position in the master's log before which no POP checkpoint is in flight; null if none was
+ * recorded.
  */
-export function popsFrom({ tables }: Store): number | null {
-  return NUMBERS.get(tables, POPS_FROM) ?? null
-}
-
-export function recordPopsFrom(position: number): Command {
-  return NUMBERS.put(POPS_FROM, position)
-}
+export const POPS_FROM = stateValue('popsFrom', NUMBERS)
+/** The operator's limit of the copy, MiB per second; null if none was set. */
+export const RATE_LIMIT = stateValue('rateLimit', NUMBERS)
+/** Null if nothing was counted yet. */
+export const TALLIED = stateValue<Tallied>('tallied')
+/** Null if no setting is changed. */
+export const CHANGED_SETTINGS = stateValue<ChangedSettings>('announced')
+export const CUTOVER_DETAILS = stateValue<CutoverRecord>('cutover')
 
 /** The counts of the master's log before `position`, whose outcomes are applied to the store. */
 export interface Tallied {
@@ -56,15 +52,6 @@ export interface Tallied {
   /** `rolled`: records that a later one has superseded. */
   readonly timers: Readonly<Record<'stored' | 'rolled' | 'done', number>>
   readonly transactionsDone: number
-}
-
-/** Returns null if nothing was counted yet. */
-export function talliedOf({ tables }: Store): Tallied | null {
-  return TALLIES.get(tables, TALLIED) ?? null
-}
-
-export function recordTallied(tallied: Tallied): Command {
-  return TALLIES.put(TALLIED, tallied)
 }
 
 /** Whether the group has replaced the master. */
@@ -97,21 +84,12 @@ const STARTED_WITH = ['brokerIP1', 'listenPort', 'brokerRole', 'transactionTimeO
  * setting is changed.
  */
 export function restoreText(store: Store): string {
-  const changed = changedSettings(store)
+  const changed = CHANGED_SETTINGS.get(store)
   if (changed === null) return ''
   const lines = STARTED_WITH.filter(key => key in changed.settings)
     .map(key => `${key}=${changed.settings[key]}\\n`)
     .join('')
   return `. If ${changed.master} was killed, run this on its machine before you start it: printf '\\n${lines}' >> broker.conf`
-}
-
-/** Returns null if no setting is changed. */
-export function changedSettings({ tables }: Store): ChangedSettings | null {
-  return SETTINGS.get(tables, ANNOUNCED) ?? null
-}
-
-export function recordChanged(changed: ChangedSettings | null): Command {
-  return SETTINGS.put(ANNOUNCED, changed)
 }
 
 /** Whether RocketMQ has the policies of 5.3, which may depend on a client's address. */
@@ -130,15 +108,6 @@ export async function updateHasPolicies(
     await term.execute(NUMBERS.put(POLICIES, isEnabled ? 1 : null), CLUSTER)
 }
 
-/** Returns the operator's limit of the copy, MiB per second; null if none was set. */
-export function rateLimitOf({ tables }: Store): number | null {
-  return NUMBERS.get(tables, RATE_LIMIT) ?? null
-}
-
-export function recordRateLimit(rateLimit: number): Command {
-  return NUMBERS.put(RATE_LIMIT, rateLimit)
-}
-
 /** The state at the cutover, kept for a rollback. */
 export interface CutoverRecord {
   readonly original: ChangedSettings
@@ -155,11 +124,7 @@ export interface CutoverRecord {
 
 /** Returns null before the cutover, and if a version before 0.3.0 has made it. */
 export function cutoverOf(store: Store): CutoverRecord | null {
-  return isCutOver(store) ? (CUTOVERS.get(store.tables, CUTOVER) ?? null) : null
-}
-
-export function recordCutoverDetails(record: CutoverRecord): Command {
-  return CUTOVERS.put(CUTOVER, record)
+  return isCutOver(store) ? CUTOVER_DETAILS.get(store) : null
 }
 
 export function recordRollback(state: RollbackState | null): Command {

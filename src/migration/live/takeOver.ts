@@ -22,12 +22,11 @@ import type { Masters } from './masters.ts'
 import type { LogState, RemoteBroker } from './remoteBroker.ts'
 import { rename } from './rename.ts'
 import {
+  CHANGED_SETTINGS,
   type ChangedSettings,
-  changedSettings,
+  CUTOVER_DETAILS,
   REPLACED_ID,
-  recordChanged,
-  recordCutover,
-  recordCutoverDetails
+  recordCutover
 } from './state.ts'
 import type { StepRun } from './stepRun.ts'
 import { RewindSignal } from './topicRestarts.ts'
@@ -125,7 +124,7 @@ export class Cutover {
     const keys = [...CHANGED, ...held.map(([key]) => key)]
     const own = Object.fromEntries(keys.map(key => [key, settings.get(key) ?? '']))
     const original = { master: master.address, settings: own, names }
-    await this.#term.execute(recordChanged(original), CLUSTER)
+    await this.#term.execute(CHANGED_SETTINGS.put(original), CLUSTER)
     follower.isUrgent = true
     await movePopsToLog(master)
     // Setting brokerPermission makes it register immediately.
@@ -157,7 +156,7 @@ export class Cutover {
       // The hold is shorter if the copy has caught up.
       await follower.catchUp()
     }
-    await this.#term.execute(recordChanged({ ...original, mayBeFenced: true }), CLUSTER)
+    await this.#term.execute(CHANGED_SETTINGS.put({ ...original, mayBeFenced: true }), CLUSTER)
 
     progress('the last messages are copied')
     const heldMs = clock.monotonicMs()
@@ -210,7 +209,7 @@ export class Cutover {
     }
     const masterPosition = copy.position
     await this.#term.execute(
-      recordCutoverDetails({
+      CUTOVER_DETAILS.put({
         original,
         position,
         masterPosition,
@@ -289,7 +288,7 @@ export async function restoreSettings(
   masters: Masters,
   follower: Follower
 ): Promise<void> {
-  const changed = changedSettings(broker.store)
+  const changed = CHANGED_SETTINGS.get(broker.store)
   if (changed === null) return
   // RocketMQ goes on resolving them, and the next cutover copies those that are still open.
   await forEachConcurrently([...broker.store.tables.transactions.keys()], async physicalOffset => {
@@ -312,7 +311,7 @@ export async function restoreSettings(
     const current = () => masters.current.guardedBy(() => term.throwIfEnded())
     await restoreDiscarded(broker, follower, current)
   }
-  await term.execute(recordChanged(null), CLUSTER)
+  await term.execute(CHANGED_SETTINGS.put(null), CLUSTER)
   broker.logger.warn('LMQ8004: Cutover aborted; the RocketMQ master stays in service', {
     master: changed.master
   })
@@ -328,7 +327,7 @@ export async function retire(
   broker: MigrationContext,
   masters: Masters
 ): Promise<void> {
-  const changed = changedSettings(broker.store)
+  const changed = CHANGED_SETTINGS.get(broker.store)
   if (changed === null) return
   const { brokerIP1 = '', listenPort = '', brokerName = '' } = changed.settings
   const timers = Object.entries(changed.settings).filter(([key]) => key in HELD_TIMERS)
@@ -345,7 +344,7 @@ export async function retire(
       change(masters.at(address), { brokerPermission: NO_PERMISSION })
     )
   ])
-  await term.execute(recordChanged(null), CLUSTER)
+  await term.execute(CHANGED_SETTINGS.put(null), CLUSTER)
 }
 
 /** Changes settings only if they differ: RocketMQ rewrites its file and re-registers each time. */

@@ -1,7 +1,6 @@
-import { type Clock, forEachConcurrently, type Logger } from '../../platform/index.ts'
+import { forEachConcurrently } from '../../platform/index.ts'
 import { type Command, jsonValues, type Store, ValueMap } from '../../store/index.ts'
-import type { CopyWriter } from './copyWriter.ts'
-import type { RemoteBroker } from './remoteBroker.ts'
+import type { CopyParts, CopyWriter } from './copyWriter.ts'
 
 /** The state of a topic whose copy was restarted. Positions are in the master's log. */
 interface Restart {
@@ -33,26 +32,14 @@ export function rewindPosition({ tables }: Store): number {
  * the messages that the master's queues no longer have.
  */
 export class TopicRestarts {
-  readonly #store: Store
+  readonly #parts: CopyParts
   readonly #writer: CopyWriter
-  readonly #master: RemoteBroker
-  readonly #clock: Clock
-  readonly #logger: Logger
   readonly #restarts: Map<string, Restart>
 
-  constructor(o: {
-    store: Store
-    writer: CopyWriter
-    master: RemoteBroker
-    clock: Clock
-    logger: Logger
-  }) {
-    this.#clock = o.clock
-    this.#store = o.store
-    this.#writer = o.writer
-    this.#master = o.master
-    this.#logger = o.logger
-    this.#restarts = new Map(RESTARTS.entries(o.store.tables))
+  constructor(parts: CopyParts, writer: CopyWriter) {
+    this.#parts = parts
+    this.#writer = writer
+    this.#restarts = new Map(RESTARTS.entries(parts.store.tables))
   }
 
   has(topic: string): boolean {
@@ -85,16 +72,16 @@ export class TopicRestarts {
    * has not looked for yet.
    */
   async hasEarlier(topic: string, queueId: number, position: number): Promise<boolean> {
-    const first = (await this.#master.queueStart(topic, queueId)) ?? position
+    const first = (await this.#parts.master.queueStart(topic, queueId)) ?? position
     return first < position && first !== this.#restarts.get(topic)?.since[queueId]
   }
 
   /** Returns whether the master's queue is empty, or begins where no restart has looked yet. */
   async hasOtherStart(topic: string, queueId: number): Promise<boolean> {
-    const range = await this.#master.range(topic, queueId)
+    const range = await this.#parts.master.range(topic, queueId)
     if (range === null) return false
     if (range.first >= range.end) return true
-    const first = await this.#master.positionAt(topic, queueId, range.first)
+    const first = await this.#parts.master.positionAt(topic, queueId, range.first)
     return first !== null && first !== this.#restarts.get(topic)?.since[queueId]
   }
 
@@ -109,26 +96,27 @@ export class TopicRestarts {
     queueId: number | null,
     more: Iterable<number>
   ): Promise<void> {
-    const { tables, queues } = this.#store
+    const { store, master, clock, logger } = this.#parts
+    const { tables, queues } = store
     const settings = tables.topics.get(topic)!
     const known = this.#restarts.get(topic)
     const since = { ...known?.since }
     // A queue that is empty after this has lost the messages that were dispatched before.
-    const dispatched = await this.#master.awaitDispatched(position, this.#clock)
+    const dispatched = await master.awaitDispatched(position, clock)
     // An earlier restart may have emptied queues that are not copied again yet.
     const ids = [...queues.queueIds(topic), ...Object.keys(since).map(Number), ...more]
-    const ranges = await this.#master.ranges(settings, ids)
+    const ranges = await master.ranges(settings, ids)
     let first = position
     await forEachConcurrently(new Set([...ranges.keys(), ...ids]), async id => {
       // A deleted topic has no statistics. An unknown start would rewind to the log's first byte.
-      const range = ranges.get(id) ?? (await this.#master.range(topic, id))
+      const range = ranges.get(id) ?? (await master.range(topic, id))
       const isEmpty = range !== null && range.first >= range.end
-      const found = isEmpty ? dispatched : await this.#master.queueStart(topic, id)
+      const found = isEmpty ? dispatched : await master.queueStart(topic, id)
       since[id] = Math.max(found ?? since[id] ?? 0, id === queueId ? position : 0)
       if (id !== queueId) first = Math.min(first, found ?? 0)
     })
     const from = first < position || (known?.from ?? null) !== null ? first : null
-    this.#logger.info('Copying a topic again, because its queues have begun anew', { topic })
+    logger.info('Copying a topic again, because its queues have begun anew', { topic })
     await this.#writer.execute([
       this.#put(topic, { since, from }),
       // Its offsets are the master's, so no epoch begins.

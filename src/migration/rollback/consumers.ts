@@ -1,6 +1,6 @@
 /** The consumers that keep running through a rollback, and those that cannot. */
 import type { MigrationContext } from '../../broker/index.ts'
-import { forEachConcurrently, getOrInsert } from '../../platform/index.ts'
+import { forEachConcurrently, pushTo } from '../../platform/index.ts'
 import { LockBatchRequestBody, type MessageQueue, RequestCode } from '../../protocol/index.ts'
 import type { Master } from '../live/masters.ts'
 import type { RemoteBroker } from '../live/remoteBroker.ts'
@@ -65,8 +65,7 @@ export async function returnLocks(
       const settings = tables.topics.get(topic)
       for (let queueId = 0; queueId < (settings ? queueCount(settings) : 0); queueId++) {
         const owner = tables.lockOwner(consumerGroup, { topic, queueId }, nowMs)
-        if (owner !== null)
-          getOrInsert(byOwner, owner, () => []).push({ topic, brokerName, queueId })
+        if (owner !== null) pushTo(byOwner, owner, { topic, brokerName, queueId })
       }
     }
     for (const [clientId, mqSet] of byOwner) {

@@ -1,18 +1,13 @@
-import { forEachConcurrently } from '../../platform/index.ts'
+import { forEachConcurrently, groupBy } from '../../platform/index.ts'
 import { RequestCode, SYSTEM_GROUP_PREFIX } from '../../protocol/index.ts'
 import type { ConsumerOffset } from '../../store/index.ts'
 import type { RemoteBroker } from '../live/remoteBroker.ts'
+import { queueName } from './readBack.ts'
 
 /** Groups the offsets of clients' groups by `topic/queueId`. */
 export function byQueue(offsets: readonly ConsumerOffset[]): Map<string, ConsumerOffset[]> {
-  const found = new Map<string, ConsumerOffset[]>()
-  for (const offset of offsets) {
-    if (offset.group.startsWith(SYSTEM_GROUP_PREFIX)) continue
-    const name = `${offset.topic}/${offset.queueId}`
-    if (!found.has(name)) found.set(name, [])
-    found.get(name)!.push(offset)
-  }
-  return found
+  const ofClients = offsets.filter(({ group }) => !group.startsWith(SYSTEM_GROUP_PREFIX))
+  return groupBy(ofClients, queueName)
 }
 
 /**

@@ -1,13 +1,12 @@
 import { backoffMs, forEachConcurrently, type Platform, pause } from '../../platform/index.ts'
 import { isSystemTopic, RETRY_PREFIX, ResponseCode } from '../../protocol/index.ts'
 import {
-  type ConsumerOffset,
   REPAIR_TIMEOUT_MS,
   REQUEST_MODES,
   type Store,
   type TopicSettings
 } from '../../store/index.ts'
-import type { SharedSettings } from '../files/sourceSettings.ts'
+import { offsetsIn, type SharedSettings } from '../files/sourceSettings.ts'
 import { hasLaggingQueues } from '../layouts.ts'
 import {
   BrokerRejection,
@@ -39,19 +38,11 @@ export type ReadableStore = Pick<Store, 'tables' | 'reader'> & {
   readonly queues: Pick<Store['queues'], 'minOffset' | 'maxOffset' | 'queueIds'>
 }
 
-export function storeOffsets({ tables }: Pick<Store, 'tables'>): ConsumerOffset[] {
-  return [...tables.offsets].flatMap(([key, queues]) => {
-    const at = key.lastIndexOf('@')
-    const [topic, group] = [key.slice(0, at), key.slice(at + 1)]
-    return [...queues].map(([queueId, offset]) => ({ group, topic, queueId, offset }))
-  })
-}
-
 /** `levels`: the number of delay levels. */
 export function storeSnapshot(store: ReadableStore, levels: number): Snapshot {
   const { tables, queues } = store
   const topics = new Map<string, TopicSettings>(tables.topics)
-  const offsets = storeOffsets(store)
+  const offsets = offsetsIn(tables.offsets)
   const ranges = new Map<string, TopicRanges>()
   for (const [topic, ids] of queueIdsOf({ topics, offsets }, name => queues.queueIds(name))) {
     const rangeOf = (id: number) => ({

@@ -48,7 +48,7 @@ export interface HaLinkOptions {
  * In controller mode (`AutoSwitchHAConnection`), a handshake comes first. It declares the slave an
  * asynchronous learner, which never joins the in-sync set and so cannot be elected.
  */
-export class HaLink implements LogLink {
+export class HaLink extends ReceiveQueue implements LogLink {
   readonly start: number
   readonly term = 0
   readonly #socket: Socket
@@ -66,9 +66,9 @@ export class HaLink implements LogLink {
   #end: number
   #reported: number
   #receivedMs: number
-  readonly #receiveQueue = new ReceiveQueue()
 
   constructor(o: HaLinkOptions) {
+    super()
     this.#isLearner = o.isLearner
     this.#stage = o.isLearner ? 'handshake' : 'transfer'
     this.#head = Buffer.alloc(o.isLearner ? HANDSHAKE_HEAD_BYTES : HEAD_BYTES)
@@ -79,7 +79,7 @@ export class HaLink implements LogLink {
     if (o.position === 0) {
       // Reporting 0 would request only the last file. The first byte of the log is the high byte of
       // a message's length, which is 0.
-      this.#receiveQueue.add(Buffer.alloc(1))
+      this.add(Buffer.alloc(1))
       this.#end = 1
     }
     this.#reported = this.#end
@@ -90,25 +90,15 @@ export class HaLink implements LogLink {
       nextSpace: () => this.#buffer,
       received: bytes => this.#received(this.#buffer.subarray(0, bytes))
     })
-    this.#socket.onClose(error =>
-      this.#fail(error ?? new Error('the master closed the connection'))
-    )
+    this.#socket.onClose(error => this.fail(error ?? new Error('the master closed the connection')))
     this.#timer = o.clock.every(REPORT_MS, () => this.#checkIdle())
   }
 
   /** Resolves to an empty buffer on the master's heartbeats, every 5 s. */
-  async read(bytesMax?: number): Promise<Buffer> {
-    const bytes = await this.#receiveQueue.read(bytesMax)
-    if (!this.#receiveQueue.isFull) this.#socket.resume()
+  override async read(bytesMax?: number): Promise<Buffer> {
+    const bytes = await super.read(bytesMax)
+    if (!this.isFull) this.#socket.resume()
     return bytes
-  }
-
-  get waitingBytes(): number {
-    return this.#receiveQueue.waitingBytes
-  }
-
-  wake(): void {
-    this.#receiveQueue.deliver()
   }
 
   report(position: number): void {
@@ -135,26 +125,26 @@ export class HaLink implements LogLink {
   }
 
   close(): void {
-    this.#fail(new Error('closed'))
+    this.fail(new Error('closed'))
   }
 
   #checkIdle(): void {
     // The socket is paused meanwhile.
-    if (this.#receiveQueue.isFull) this.#receivedMs = this.#clock.monotonicMs()
+    if (this.isFull) this.#receivedMs = this.#clock.monotonicMs()
     if (this.#clock.monotonicMs() - this.#receivedMs > IDLE_TIMEOUT_MS)
-      this.#fail(new Error(`the master sent nothing for ${IDLE_TIMEOUT_MS / 1000} s`))
+      this.fail(new Error(`the master sent nothing for ${IDLE_TIMEOUT_MS / 1000} s`))
     else this.report(this.#reported)
   }
 
   #received(bytes: Buffer): void {
     this.#receivedMs = this.#clock.monotonicMs()
-    for (let at = 0; at < bytes.length && !this.#receiveQueue.hasFailed; ) {
+    for (let at = 0; at < bytes.length && !this.hasFailed; ) {
       if (this.#frameBytes > 0) {
         const some = bytes.subarray(at, at + this.#frameBytes)
         this.#frameBytes -= some.length
         at += some.length
         if (this.#stage === 'epochs') continue
-        this.#receiveQueue.add(some)
+        this.add(some)
         this.#end += some.length
       } else {
         const some = bytes.subarray(at, at + this.#head.length - this.#headBytes)
@@ -164,8 +154,8 @@ export class HaLink implements LogLink {
         if (this.#headBytes === this.#head.length) this.#beginFrame()
       }
     }
-    if (this.#receiveQueue.isFull) this.#socket.pause()
-    this.#receiveQueue.deliver()
+    if (this.isFull) this.#socket.pause()
+    this.wake()
   }
 
   #beginFrame(): void {
@@ -178,16 +168,16 @@ export class HaLink implements LogLink {
       this.report(this.#reported)
     }
     if (this.#stage === 'transfer' && offset !== this.#end)
-      this.#fail(new Error(`the master sends its log from ${offset}, not from ${this.#end}`))
+      this.fail(new Error(`the master sends its log from ${offset}, not from ${this.#end}`))
     else if (size < 0 || size > FRAME_BYTES_MAX)
-      this.#fail(new Error(`a frame of ${size} bytes is not RocketMQ's: is this the haListenPort?`))
+      this.fail(new Error(`a frame of ${size} bytes is not RocketMQ's: is this the haListenPort?`))
     else this.#frameBytes = size
   }
 
-  #fail(error: Error): void {
-    if (this.#receiveQueue.hasFailed) return
+  override fail(error: Error): void {
+    if (this.hasFailed) return
     this.#timer.cancel()
     this.#socket.destroy()
-    this.#receiveQueue.fail(error)
+    super.fail(error)
   }
 }

@@ -42,15 +42,10 @@ type EntryResponse = Awaited<ReturnType<LedgerMember['entry']>>
  * The leader also returns entries that may still be truncated, so the link reads only up to the end
  * that the broker exposes to consumers, which is that of the last committed entry.
  */
-export class LedgerLink implements LogLink {
+export class LedgerLink extends ReceiveQueue implements LogLink {
   readonly start: number
   term: number
-  /** End of the copy at the start, and the highest term before it. */
-  readonly #copied: { readonly position: number; readonly term: number }
-  readonly #clock: Clock
-  readonly #broker: RemoteBroker
-  readonly #member: LedgerMember
-  readonly #receiveQueue = new ReceiveQueue()
+  readonly #options: LedgerLinkOptions
   /** The next entry to request, and its log position. */
   #index: number
   #position: number
@@ -64,35 +59,21 @@ export class LedgerLink implements LogLink {
   readonly #readAhead: ReadAhead
 
   private constructor(o: LedgerLinkOptions, first: EntryLocation) {
-    this.#clock = o.clock
-    this.#broker = o.broker
-    this.#member = o.member
+    super()
+    this.#options = o
     this.#readAhead = new ReadAhead(o.broker)
     this.#index = first.index
     this.#position = first.position
     this.start = first.position
     this.term = o.copied.term
-    this.#copied = o.copied
   }
 
   /** Rejects if the member is not the leader. */
   static async open(o: LedgerLinkOptions): Promise<LedgerLink> {
     const { end } = await o.broker.log()
     const link = new LedgerLink(o, await find(o.member, o.position, end))
-    link.#run().catch((error: Error) => link.#receiveQueue.fail(error))
+    link.#run().catch((error: Error) => link.fail(error))
     return link
-  }
-
-  read(bytesMax?: number): Promise<Buffer> {
-    return this.#receiveQueue.read(bytesMax)
-  }
-
-  get waitingBytes(): number {
-    return this.#receiveQueue.waitingBytes
-  }
-
-  wake(): void {
-    this.#receiveQueue.deliver()
   }
 
   report(): void {
@@ -100,16 +81,18 @@ export class LedgerLink implements LogLink {
   }
 
   async endsAt(position: number): Promise<boolean> {
-    return this.#position === position && (await this.#member.entry(this.#index)) === 'behind'
+    return (
+      this.#position === position && (await this.#options.member.entry(this.#index)) === 'behind'
+    )
   }
 
   close(): void {
-    this.#receiveQueue.fail(new Error('closed'))
+    this.fail(new Error('closed'))
   }
 
   async #run(): Promise<void> {
-    while (!this.#receiveQueue.hasFailed) {
-      if (this.#receiveQueue.isFull) await this.#receiveQueue.drained()
+    while (!this.hasFailed) {
+      if (this.isFull) await this.drained()
       else if (this.#position >= this.#committed) await this.#poll()
       else await this.#fetch()
     }
@@ -129,17 +112,18 @@ export class LedgerLink implements LogLink {
     // Request only entries that exist: for any other, the leader logs an error.
     const leftBytes = Math.min(this.#committed - this.#position, AHEAD_BYTES)
     const length = Math.min(this.#window, Math.ceil(leftBytes / this.#entryBytes))
-    const requests = Array.from({ length }, (_, i) => this.#member.entry(this.#index + i))
+    const requests = Array.from({ length }, (_, i) => this.#options.member.entry(this.#index + i))
     this.#takeFetched(entries, await Promise.all(requests))
-    writeLedgerEntries(entries, from, bytes => this.#receiveQueue.add(bytes))
-    this.#receiveQueue.deliver()
+    writeLedgerEntries(entries, from, bytes => this.add(bytes))
+    this.wake()
   }
 
   /** Adds pulled messages to `entries` until one is missing, or the next must be fetched. */
   #takePulled(entries: LedgerEntry[], end: number): 'missing' | 'complete' {
     // `#check` needs the term of the last entry that was copied earlier.
-    const copiedEnd = this.#copied.position - LEDGER_HEADER_BYTES
-    const limit = this.#position < this.#copied.position ? copiedEnd : Number.POSITIVE_INFINITY
+    const { copied } = this.#options
+    const copiedEnd = copied.position - LEDGER_HEADER_BYTES
+    const limit = this.#position < copied.position ? copiedEnd : Number.POSITIVE_INFINITY
     while (this.#position < end) {
       const pos = this.#position
       const size = LEDGER_HEADER_BYTES + this.#readAhead.sizeAt(pos + LEDGER_HEADER_BYTES)
@@ -156,19 +140,19 @@ export class LedgerLink implements LogLink {
   /** Polls the end of the committed entries, and pauses if nothing is new. */
   async #poll(): Promise<void> {
     const before = this.#committed
-    const clock = this.#clock
+    const { clock, broker, member } = this.#options
     const restMs = this.#nextPollMs - clock.monotonicMs()
     if (restMs >= 1) await pause(clock, restMs)
     const startMs = clock.monotonicMs()
-    this.#committed = (await this.#broker.log()).end
+    this.#committed = (await broker.log()).end
     const nowMs = clock.monotonicMs()
     this.#nextPollMs = nowMs + Math.min(POLL_REST_FACTOR * (nowMs - startMs), POLL_REST_MS_MAX)
     if (this.#committed > before) return
-    this.#receiveQueue.deliver()
+    this.wake()
     await pause(clock, POLL_MS)
     // A deposed leader may miss the next leader's entries for a long time.
-    const leader = await this.#member.leaderId()
-    if (leader !== this.#member.id)
+    const leader = await member.leaderId()
+    if (leader !== member.id)
       throw new Error(`the DLedger group has another leader: ${leader ?? 'none yet'}`)
   }
 
@@ -209,7 +193,7 @@ export class LedgerLink implements LogLink {
 
   /** Whether the entry has replaced one that was copied. */
   #replacesCopiedEntry({ pos, size, term }: LedgerEntry): boolean {
-    const { position, term: copiedTerm } = this.#copied
+    const { position, term: copiedTerm } = this.#options.copied
     if (pos >= position) return false
     // The copy ends after a whole entry, or before a message.
     const messageAt = pos + LEDGER_HEADER_BYTES

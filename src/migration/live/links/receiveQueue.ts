@@ -42,7 +42,7 @@ export class ReceiveQueue {
     })
   }
 
-  /** Copies bytes for the next `deliver`. */
+  /** Copies bytes for the next `wake`. */
   add(bytes: Buffer): void {
     for (let at = 0; at < bytes.length; ) {
       if (this.#writeAt === BLOCK_BYTES) {
@@ -59,7 +59,7 @@ export class ReceiveQueue {
   }
 
   /** Resolves `read`, even if no byte has arrived. */
-  deliver(): void {
+  wake(): void {
     this.#hasUpdates = true
     this.#resolve()
   }

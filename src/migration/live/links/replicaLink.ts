@@ -1,4 +1,4 @@
-import { type Clock, pause } from '../../../platform/index.ts'
+import { pause } from '../../../platform/index.ts'
 import { epochProblem, type Replicas, readEpochs, readReplicatedEnd } from '../controller.ts'
 import type { RemoteBroker } from '../remoteBroker.ts'
 import { HaLink, type HaLinkOptions } from './haLink.ts'
@@ -31,11 +31,7 @@ export class ReplicaLink implements LogLink {
   readonly start: number
   readonly term: number
   readonly #link: HaLink
-  readonly #clock: Clock
-  readonly #broker: RemoteBroker
-  readonly #isFenced: () => boolean
-  readonly #slaves: number
-  readonly #replicas: () => Promise<Replicas>
+  readonly #options: ReplicaLinkOptions
   #confirmed = { slaves: -1, untilMs: 0 }
   /** Bytes that have arrived, from `#position` on. */
   #held: Buffer = NOTHING
@@ -44,11 +40,7 @@ export class ReplicaLink implements LogLink {
 
   private constructor(o: ReplicaLinkOptions, term: number) {
     this.#link = new HaLink({ ...o, isLearner: true })
-    this.#clock = o.clock
-    this.#broker = o.broker
-    this.#isFenced = o.isFenced
-    this.#slaves = o.slaves
-    this.#replicas = o.replicas
+    this.#options = o
     this.start = o.position
     this.#position = o.position
     this.term = term
@@ -72,16 +64,16 @@ export class ReplicaLink implements LogLink {
     if (this.#held.length === 0) this.#held = await this.#link.read(bytesMax)
     if (this.#held.length === 0) return NOTHING
     const heldEnd = this.#position + this.#held.length
-    if (heldEnd > this.#replicatedEnd && !this.#isFenced())
+    if (heldEnd > this.#replicatedEnd && !this.#options.isFenced())
       await this.#poll().catch((error: unknown) => {
-        if (!this.#isFenced()) throw error
+        if (!this.#options.isFenced()) throw error
       })
     // A fenced master no longer reports its slaves, and the cutover needs its whole log.
-    if (this.#isFenced()) this.#replicatedEnd = heldEnd
+    if (this.#options.isFenced()) this.#replicatedEnd = heldEnd
     const bytes = this.#held.subarray(0, Math.max(0, this.#replicatedEnd - this.#position))
     this.#held = this.#held.subarray(bytes.length)
     this.#position += bytes.length
-    if (bytes.length === 0) await pause(this.#clock, POLL_MS)
+    if (bytes.length === 0) await pause(this.#options.clock, POLL_MS)
     return bytes
   }
 
@@ -90,10 +82,10 @@ export class ReplicaLink implements LogLink {
    * from it as soon as its connection closes, even if that slave has been elected.
    */
   async #isConfirmed(slaves: number): Promise<boolean> {
-    if (slaves >= this.#slaves) return true
-    const nowMs = this.#clock.monotonicMs()
+    if (slaves >= this.#options.slaves) return true
+    const nowMs = this.#options.clock.monotonicMs()
     if (slaves === this.#confirmed.slaves && nowMs < this.#confirmed.untilMs) return true
-    const { epoch, inSync } = await this.#replicas()
+    const { epoch, inSync } = await this.#options.replicas()
     if (epoch !== this.term) throw new Error('the controller has held an election')
     if (inSync > slaves + 1) return false
     this.#confirmed = { slaves, untilMs: nowMs + CONFIRMED_MS }
@@ -101,9 +93,9 @@ export class ReplicaLink implements LogLink {
   }
 
   async #poll(): Promise<void> {
-    const end = await readReplicatedEnd(this.#broker, slaves => this.#isConfirmed(slaves))
+    const end = await readReplicatedEnd(this.#options.broker, slaves => this.#isConfirmed(slaves))
     // If it was a slave in between, it may have truncated the bytes that are held here.
-    const epoch = (await readEpochs(this.#broker)).at(-1)?.epoch ?? 0
+    const epoch = (await readEpochs(this.#options.broker)).at(-1)?.epoch ?? 0
     if (epoch !== this.term) throw new Error('the controller has held an election')
     // An in-sync slave that is not connected can still be elected.
     this.#replicatedEnd = end ?? this.#replicatedEnd
