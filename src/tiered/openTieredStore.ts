@@ -41,21 +41,13 @@ export function createTieredStoreOpener(options: TieredStoreOptions): OpenTiered
     const uploader = new Uploader(host, bucket, options, { probe, auditor })
     const remover = new Remover(host, bucket)
     const backfill = new Backfill(host, bucket)
-    const upload = new RetryingTask({ clock, logger }, 'Upload to tiered storage', () =>
-      uploader.step()
-    )
-    const removal = new RetryingTask({ clock, logger }, 'Removal of expired objects', () =>
-      remover.step()
-    )
-    const indexing = new RetryingTask({ clock, logger }, 'Indexing of tiered storage', () =>
-      backfill.step()
-    )
-    const probing = new RetryingTask({ clock, logger }, 'Probe of the object store', () =>
-      probe.step()
-    )
-    const audit = new RetryingTask({ clock, logger }, 'Audit of tiered storage', () =>
-      auditor.step()
-    )
+    const retrying = (name: string, worker: { step(): Promise<boolean> }): RetryingTask =>
+      new RetryingTask({ clock, logger }, name, () => worker.step())
+    const upload = retrying('Upload to tiered storage', uploader)
+    const removal = retrying('Removal of expired objects', remover)
+    const indexing = retrying('Indexing of tiered storage', backfill)
+    const probing = retrying('Probe of the object store', probe)
+    const audit = retrying('Audit of tiered storage', auditor)
     // The store may be stopped while it starts.
     let isStopped = false
     const tasks = [probing, upload, removal, indexing, audit]

@@ -8,7 +8,8 @@ import {
   bufferLimit,
   type Clock,
   endOfTick,
-  type Platform
+  type Platform,
+  settlesWithin
 } from '../platform/index.ts'
 import {
   decodeEntry,
@@ -305,16 +306,9 @@ export class TieredReader implements BucketReader {
     return added.bytes
   }
 
-  #withTimeout<T>(work: Promise<T>): Promise<T> {
-    return new Promise((resolve, reject) => {
-      const timer = this.#clock.after(READ_TIMEOUT_MS, () =>
-        reject(
-          this.#downloads.failed(
-            new Error(`the bucket has not responded for ${READ_TIMEOUT_MS} ms`)
-          )
-        )
-      )
-      void work.then(resolve, reject).finally(() => timer.cancel())
-    })
+  async #withTimeout<T>(work: Promise<T>): Promise<T> {
+    if (await settlesWithin(this.#clock, READ_TIMEOUT_MS, work)) return work
+    const error = new Error(`the bucket has not responded for ${READ_TIMEOUT_MS} ms`)
+    throw this.#downloads.failed(error)
   }
 }

@@ -185,10 +185,7 @@ export class Uploader {
   }
 
   async #store(head: TieredHead, range: EntryRange): Promise<void> {
-    const attempts = this.#attempts.of(head.folder, range.first, null)
-    // Below level 4, a leader of 0.5.0 would leave sorted parts out of its restore points.
-    const isSorted = this.#host.featureLevel.current >= 4
-    const change = await uploadSegment(this.#host, this.#bucket, head, range, attempts, isSorted)
+    const change = await this.#upload(head, range, null)
     await this.#record(change)
     this.#attempts.advance()
     // A restore learns the names of parts with attempt numbers only from the next catalog.
@@ -205,16 +202,7 @@ export class Uploader {
       firstIndex,
       lastIndex
     }
-    const attempts = this.#attempts.of(folder, firstPosition, stored)
-    const isSorted = stored.layout === 'sorted'
-    const { segment } = await uploadSegment(
-      this.#host,
-      this.#bucket,
-      head,
-      range,
-      attempts,
-      isSorted
-    )
+    const { segment } = await this.#upload(head, range, stored)
     if (segment.attempts?.some((attempt, i) => attempt !== (stored.attempts?.[i] ?? 0))) {
       await this.#record({ kind: 'repaired', folder, firstPosition, attempts: segment.attempts })
       this.#isCatalogStale = true
@@ -223,6 +211,14 @@ export class Uploader {
     this.#host.logger.info('Uploaded a segment again that the bucket had lost', {
       position: firstPosition
     })
+  }
+
+  /** `stored`: the segment's record, if it is being repaired. */
+  #upload(head: TieredHead, range: EntryRange, stored: StoredSegment | null) {
+    const attempts = this.#attempts.of(head.folder, range.first, stored)
+    // Below level 4, a leader of 0.5.0 would leave sorted parts out of its restore points.
+    const isSorted = stored ? stored.layout === 'sorted' : this.#host.featureLevel.current >= 4
+    return uploadSegment(this.#host, this.#bucket, head, range, attempts, isSorted)
   }
 
   /** Leftover chunks are deleted when the segment expires. */
