@@ -70,8 +70,7 @@ export interface MachineHost {
   readonly sendIds: SendIds | null
   readonly queues: QueueTable
   readonly tables: Tables
-  /** null if messageIndexEnable is off. */
-  readonly index: KeyIndex | null
+  readonly index: KeyIndex
   readonly pages: PageIndex
   readonly appender: Appender
   readonly counters: StoreCounters
@@ -198,7 +197,7 @@ export class Machine implements QueueChanges {
     const intoQueues = entry.index > this.#restored.queues
     // Otherwise the tables would miss these messages, whose hooks run with the queues.
     invariant(intoQueues || !fresh, 'the tables never lag behind the queues')
-    const intoIndex = index !== null && entry.index > this.#restored.keys
+    const intoIndex = entry.index > this.#restored.keys
     let at = ENTRY_HEADER_BYTES
     let [earliestMs, latestMs] = NO_STORE_TIMES
     for (let i = 0; i < entry.count; i++) {

@@ -288,19 +288,16 @@ async function openWithState(
       : restored.queueFileUnits * UNIT_BYTES
   const checks = new QueueChecksums(state, new BlockGeometry(fileBytes))
   const files = new QueueFiles(platform, join(directory, 'consumequeue'), checks)
-  let index: KeyIndex | null = null
-  if (options.indexEnabled !== false) {
-    index = new KeyIndex(
-      platform.disk,
-      join(directory, 'index'),
-      state,
-      logger,
-      CHUNK_RECORDS,
-      bufferLimit(platform.memory, 'keyFilters'),
-      bufferLimit(platform.memory, 'unwrittenKeys')
-    )
-    await index.open(restored.runs)
-  }
+  const index = new KeyIndex(
+    platform.disk,
+    join(directory, 'index'),
+    state,
+    logger,
+    CHUNK_RECORDS,
+    bufferLimit(platform.memory, 'keyFilters'),
+    bufferLimit(platform.memory, 'unwrittenKeys')
+  )
+  await index.open(restored.runs)
   const store = new OpenedStore({
     platform,
     logger,

@@ -311,7 +311,7 @@ export class OpenedStore implements StateMachine {
   mustWait(): boolean {
     const { index } = this.#parts
     // During a replay, no checkpoint captures changes of the tables.
-    if (this.#machine.lagsTables) return this.#checkpoints.isBehind || index?.isBehind === true
+    if (this.#machine.lagsTables) return this.#checkpoints.isBehind || index.isBehind
     if ((this.tables.pressure() & Pressure.pauseApply) !== 0 || this.tables.diskValues.isFarBehind)
       return true
     // A leader that serves has caught up, and must not delay its responses.
@@ -377,7 +377,7 @@ export class OpenedStore implements StateMachine {
       queueCount: queues.count,
       pendingSends: this.appender.pendingSends,
       pendingBytes: this.appender.pendingBytes,
-      indexRuns: index?.runCount ?? 0,
+      indexRuns: index.runs.length,
       damage: this.#repair.damage,
       scrub: this.#scrubber.status,
       writeErrors: { log: this.node.log.shortage ?? null, checkpoints: this.#checkpoints.failure }
@@ -436,7 +436,7 @@ export class OpenedStore implements StateMachine {
     try {
       const durable =
         checkpoint && this.#started && this.node.durableIndex >= this.#machine.appliedIndex
-      await this.#checkpoints.stop(durable && (await index?.tryFlush()) !== false)
+      await this.#checkpoints.stop(durable && (await index.tryFlush()))
     } catch (error) {
       logger.error(
         'LMQ2024: The final checkpoint failed; the next start will replay more of the log',
@@ -447,7 +447,7 @@ export class OpenedStore implements StateMachine {
     }
     await tieredStopped
     await this.#pages.close()
-    await index?.close()
+    await index.close()
     await files.close()
     await state.close()
     await this.#parts.lock?.release()
@@ -462,7 +462,7 @@ export class OpenedStore implements StateMachine {
     if (!freesSpace && (this.retention.diskUsage.isFull || !this.node.hasDiskSpace))
       return 'diskFull'
     const { tables, index } = this.#parts
-    if (this.#checkpoints.isBehind || index?.isBehind) return 'busy'
+    if (this.#checkpoints.isBehind || index.isBehind) return 'busy'
     return (tables.pressure() & Pressure.rejectSends) === 0 ? null : 'busy'
   }
 }

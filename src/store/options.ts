@@ -19,8 +19,6 @@ export interface StoreOptions {
   consumeQueueFileBytes?: number
   /** [messageDelayLevel] Parsed; index 0 is level 1. Default: RocketMQ's 18 levels. */
   delayLevelsMs?: readonly number[]
-  /** [messageIndexEnable] Default true. */
-  indexEnabled?: boolean
   /** [fileReservedTime] Default 72 h. */
   fileReservedMs?: number
   /** [deleteWhen] Hours of the local day. Default [4]. */

@@ -24,7 +24,7 @@ export interface StoreParts {
   readonly tables: Tables
   readonly queues: QueueTable
   readonly files: QueueFiles
-  readonly index: KeyIndex | null
+  readonly index: KeyIndex
   readonly counters: StoreCounters
   readonly events: StoreEvents
   readonly gate: WriteGate

@@ -21,7 +21,7 @@ export interface TieredHost extends Omit<WholeLogHost, 'bucket'> {
   readonly delayLevelsMs: readonly number[]
   readonly queues: QueueTable
   readonly files: QueueFiles
-  readonly index: KeyIndex | null
+  readonly index: KeyIndex
   readonly machine: Machine
   readonly checkpoints: Checkpoints
   readonly counters: StoreCounters

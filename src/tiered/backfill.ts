@@ -35,7 +35,6 @@ import { prependUnits } from './prependUnits.ts'
 const INDEX_FAILURES_MAX = 3
 /** Units of a gap that are written at once. */
 const GAP_UNITS_MAX = 500_000
-const NO_KEYS: KeySink = { add: () => {} }
 
 /** Consecutive units of a queue. */
 class Units {
@@ -107,7 +106,7 @@ export class Backfill {
         await rest()
       }
     }
-    await (index === null ? collect(NO_KEYS, async () => {}) : index.addOlder(collect))
+    await index.addOlder(collect)
     await checkpoints.amend(async changes => {
       for (const [queue, units] of found) {
         this.#throwIfStopped()

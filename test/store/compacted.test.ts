@@ -23,7 +23,7 @@ import {
 const SEEDS = Number(process.env['COMPACTED_SEEDS'] ?? sized(1, 3))
 const STEPS = 150
 const QUEUES = 2
-const OPTIONS = { fileReservedMs: -1, consumeQueueFileBytes: 2_000, indexEnabled: false }
+const OPTIONS = { fileReservedMs: -1, consumeQueueFileBytes: 2_000 }
 const T: TopicSettings = {
   topicName: 'T',
   readQueueNums: QUEUES,

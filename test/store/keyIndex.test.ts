@@ -50,7 +50,7 @@ t.test('every key is found, wherever it has got to, and only within its time', a
     if (i % 500 === 0) await settle(index, state, 1e9)
   }
   await settle(index, state, 1e9)
-  t.ok(index.runCount <= 12, `${index.runCount} runs`)
+  t.ok(index.runs.length <= 12, `${index.runs.length} runs`)
   const check = async (searched: KeyIndex): Promise<void> => {
     for (const i of [0, 1, 63, 64, 65, 1_000, 2_500, count - 2, count - 1]) {
       const time = 1_700_000_000_000 + i
@@ -78,7 +78,7 @@ t.test('every key is found, wherever it has got to, and only within its time', a
   await index.close()
   const again = await openIndex(directory, state)
   await check(again)
-  t.equal((await disk.list(directory)).length, again.runCount)
+  t.equal((await disk.list(directory)).length, again.runs.length)
   await again.close()
 })
 
@@ -90,7 +90,7 @@ t.test(
     const index = await openIndex(directory, state)
     for (let i = 0; i < CHUNK * 5; i++) index.add(i, i, i, Math.floor(i / 10) + 1)
     await settle(index, state, 1e9)
-    t.equal(index.runCount, 1)
+    t.equal(index.runs.length, 1)
     // Four chunks: entry 26 (records 250 to 259) is cut by the last one's end.
     t.equal(index.completeIndex(1_000), 25)
     await index.close()
@@ -108,9 +108,9 @@ t.test('nothing is written of entries that are not durable (R-D5)', async t => {
   const index = await openIndex(join(t.testdir(), 'index'), state)
   for (let i = 0; i < CHUNK * 5; i++) index.add(i, i, i, i + 1)
   await settle(index, state, CHUNK * 4 - 1)
-  t.equal(index.runCount, 0)
+  t.equal(index.runs.length, 0)
   await settle(index, state, CHUNK * 4)
-  t.equal(index.runCount, 1)
+  t.equal(index.runs.length, 1)
   await index.close()
 })
 
@@ -123,10 +123,10 @@ t.test('runs below the beginning of the log go, and merges leave trimmed records
     index.add(i, i, i, i + 1)
     if (i % run === 0) await settle(index, state, 1e9)
   }
-  const before = index.runCount
+  const before = index.runs.length
   t.equal(before, 3)
   await index.trim(run + 5)
-  t.equal(index.runCount, 2)
+  t.equal(index.runs.length, 2)
   t.strictSame(await index.search(3, 0, 1e9, 9, 1e9), [])
   t.strictSame(
     await index.search(run + 4, 0, 1e9, 9, 1e9),
@@ -137,7 +137,7 @@ t.test('runs below the beginning of the log go, and merges leave trimmed records
   await settle(index, state, 1e9)
   t.strictSame(await index.search(run + 4, 0, 1e9, 9, 1e9), [], 'the merge dropped it')
   t.strictSame(await index.search(run + 5, 0, 1e9, 9, 1e9), [run + 5])
-  t.equal((await disk.list(directory)).length, index.runCount)
+  t.equal((await disk.list(directory)).length, index.runs.length)
   await index.close()
 })
 
@@ -150,11 +150,11 @@ t.test('a state database that fails delays runs, and loses no key', async t => {
     index.maintain(1e9)
     await index.idle()
   }
-  t.equal(index.runCount, 0)
+  t.equal(index.runs.length, 0)
   t.strictSame(await index.search(5, 0, 1e9, 9, 1e9), [5])
   state.failing = false
   await settle(index, state, 1e9)
-  t.equal(index.runCount, 2)
+  t.equal(index.runs.length, 2)
   t.strictSame(await index.search(5, 0, 1e9, 9, 1e9), [5])
   for (let i = 0; !index.isBehind; i++) index.add(i, i, i, 1_000 + i)
   t.ok(index.isBehind, 'without maintenance it says so')
@@ -220,7 +220,7 @@ t.test('a merge of a rotten run waits until it is put back', async t => {
     await settle(index, state, 1e9)
   }
   await grow(0, CHUNK * 13)
-  t.equal(index.runCount, 3)
+  t.equal(index.runs.length, 3)
   const path = join(directory, (await disk.list(directory))[1]!.name)
   const bytes = await disk.readFile(path)
   bytes[1000]! ^= 4
@@ -230,12 +230,12 @@ t.test('a merge of a rotten run waits until it is put back', async t => {
     damaged.map(run => run.sequence),
     [2]
   )
-  t.equal(index.runCount, 4, 'not merged')
+  t.equal(index.runs.length, 4, 'not merged')
   await index.replace(damaged[0]!, async sink => {
     for (let i = CHUNK * 4; i < CHUNK * 8; i++) sink.add(i, i, i, i + 1)
   })
   await settle(index, state, 1e9)
-  t.equal(index.runCount, 1, 'merged')
+  t.equal(index.runs.length, 1, 'merged')
   t.ok(await index.verify(index.runs[0]!, async () => {}))
   for (const i of [0, CHUNK * 4, CHUNK * 5, CHUNK * 16]) {
     t.strictSame(await index.search(i, 0, 1e9, 9, 1e9), [i])
@@ -306,7 +306,7 @@ t.test('a run that is missing at a merge is reported as damaged', async t => {
   await disk.remove(join(directory, (await disk.list(directory))[1]!.name))
   for (let i = CHUNK * 12 + 1; i <= CHUNK * 16; i++) index.add(i, i, i, i + 1)
   await settle(index, state, 1e9)
-  t.strictSame([damaged, index.runCount], [[2], 4])
+  t.strictSame([damaged, index.runs.length], [[2], 4])
   await index.close()
 })
 

@@ -74,7 +74,7 @@ export interface CheckpointHost {
   readonly files: QueueFiles
   readonly tables: Tables
   readonly machine: Machine
-  readonly index: KeyIndex | null
+  readonly index: KeyIndex
   readonly counters: StoreCounters
   readonly bootId: string
   readonly delayLevelsMs: readonly number[]
@@ -280,7 +280,7 @@ export class Checkpoints {
       (tables.pressure() & Pressure.checkpointNow) !== 0 ||
       tables.diskValues.isUrgent ||
       unsavedRecords(tables) >= this.#urgentRecords ||
-      index?.isUrgent === true
+      index.isUrgent
     )
   }
 
@@ -355,7 +355,7 @@ export class Checkpoints {
     this.failure = null
     this.#flushedMessages = capture.putMessages
     if (capture.sync) this.#syncedIndex = capture.index
-    this.#host.index?.maintain(this.#host.durableIndex())
+    this.#host.index.maintain(this.#host.durableIndex())
   }
 
   /** Captures all changes; null if there are none. */
@@ -391,7 +391,7 @@ export class Checkpoints {
       ...(machine.isRebuilding ? { queuesIndex: applied } : {}),
       appliedPosition: machine.appliedPosition,
       syncedIndex: this.#syncedIndex,
-      indexedIndex: index === null ? applied : index.completeIndex(applied),
+      indexedIndex: index.completeIndex(applied),
       bootId,
       clean,
       queueFileUnits: this.#host.files.checks.geometry.fileUnits,

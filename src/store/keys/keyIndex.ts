@@ -145,10 +145,6 @@ export class KeyIndex implements KeySink {
     this.#runs = [...runs]
   }
 
-  get runCount(): number {
-    return this.#runs.length
-  }
-
   /** Memory that the filters and fences of the runs take, in bytes. */
   get summaryBytes(): number {
     return this.#summaries.bytes

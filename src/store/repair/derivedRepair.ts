@@ -23,7 +23,7 @@ const WAITING_MAX = 4096
 
 export interface DerivedRepairHost extends Omit<QueueRepairHost, 'isDamaged' | 'done' | 'failed'> {
   readonly clock: Clock
-  readonly index: KeyIndex | null
+  readonly index: KeyIndex
 }
 
 export interface DerivedDamage {
@@ -80,7 +80,6 @@ export class DerivedRepair {
       }
     })
     host.files.onDamage = (queue, first) => this.queueDamaged(queue, first)
-    if (host.index === null) return
     host.index.onDamage = run => this.runDamaged(run)
     for (const run of host.index.lost) this.runDamaged(run)
   }
@@ -252,7 +251,7 @@ export class DerivedRepair {
 
   async #rebuildRun(run: RunRecord): Promise<void> {
     const { index, log, whole, logger } = this.#host
-    await index?.replace(run, async (sink, awaitCapacity) => {
+    await index.replace(run, async (sink, awaitCapacity) => {
       const range = {
         fromPosition: Math.max(run.firstPosition, whole.indexedPosition),
         endPosition: run.lastPosition + 1

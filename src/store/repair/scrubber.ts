@@ -51,7 +51,7 @@ export interface ScrubberHost {
   readonly state: KeyValueStore
   readonly queues: QueueTable
   readonly files: QueueFiles
-  readonly index: KeyIndex | null
+  readonly index: KeyIndex
   readonly integrity: StateIntegrity
   node(): RaftNode
 }
@@ -213,7 +213,6 @@ export class Scrubber {
 
   async #keys(): Promise<void> {
     const { index } = this.#host
-    if (index === null) return
     const all = [...index.runs]
     for (const [at, run] of all.entries()) {
       if (!(await index.verify(run, bytes => this.#pause(bytes)))) this.#record.damaged += 1

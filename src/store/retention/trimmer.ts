@@ -29,7 +29,7 @@ export interface TrimmerHost {
   readonly tables: Tables
   readonly queues: QueueTable
   readonly files: QueueFiles
-  readonly index: KeyIndex | null
+  readonly index: KeyIndex
   readonly pages: PageIndex
   readonly machine: Machine
   readonly lookups: Lookups
@@ -122,7 +122,7 @@ export class Trimmer {
     }
     if (start !== this.#tieredStart) await this.#advanceLightQueues()
     const durable = (): Promise<number> => checkpoints.sync().then(() => node().durableIndex)
-    if (isDue && isTiered && index !== null) await index.saveBefore(firstIndex, position, durable)
+    if (isDue && isTiered) await index.saveBefore(firstIndex, position, durable)
     else await checkpoints.sync()
     if (isDue && this.#host.saveState !== null)
       await this.#renewSnapshot(firstIndex, this.#host.saveState)
@@ -134,7 +134,7 @@ export class Trimmer {
       if (!queue.removed) await files.trim(queue, queue.minOffset)
       moved.delete(queue)
     }
-    await index?.trim(start)
+    await index.trim(start)
     await this.#host.pages.trim()
     this.#tieredStart = isTiered ? start : null
     if (isDue) logger.info('Log trimmed', { firstIndex, position, queues: count })

@@ -566,7 +566,7 @@ export const MUTANTS: readonly Mutant[] = [
     'a segment leaves the disk while its keys are in memory only',
     'test',
     'store/retention/trimmer.js',
-    'isDue && isTiered && index !== null',
+    'isDue && isTiered',
     'false',
     { test: 'tiered/reading.test.js' }
   ),
