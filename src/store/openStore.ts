@@ -30,7 +30,7 @@ import { UNIT_BYTES } from './queues/consumeQueue.ts'
 import { BlockGeometry, QueueChecksums } from './queues/queueChecks.ts'
 import { QueueFiles } from './queues/queueFiles.ts'
 import { QueueTable } from './queues/queueTable.ts'
-import { DEFAULT_PULL_LIMITS, type PullLimits } from './read/pull.ts'
+import { DEFAULT_PULL_LIMITS } from './read/pull.ts'
 import { DISK_FORCE_PERCENT, DISK_FULL_PERCENT, fullPercentOf } from './retention/diskUsage.ts'
 import type { RetentionSettings } from './retention/retention.ts'
 import { WritableStore } from './store.ts'
@@ -67,9 +67,7 @@ export async function openStore(requested: StoreOptions): Promise<WritableStore>
   const options = { ...requested, logger: warnings.logger }
   const persistent = persistentOf(options, () => store.reopen())
   const store: WritableStore = new WritableStore(await openOnce(options, persistent), {
-    events: persistent.events,
-    gate: persistent.gate,
-    counters: persistent.counters,
+    ...persistent,
     warnings,
     open: () => openOnce(options, persistent),
     configure: ({ pullLimits, ...retention }) => {
@@ -90,13 +88,9 @@ export function openOffline(options: StoreOptions): Promise<OpenedStore> {
 }
 
 /** State and settings that survive a reopening. */
-interface Persistent {
-  readonly events: StoreEvents
-  readonly gate: WriteGate
-  readonly counters: StoreCounters
+interface Persistent extends Pick<StoreParts, 'events' | 'gate' | 'counters' | 'pullLimits'> {
   /** Read at each use, so that changes take effect at once. */
   readonly retention: RetentionSettings
-  readonly pullLimits: PullLimits
   readonly stateRepair: StoreParts['stateRepair'] & { isPending: boolean }
   onInstall(): void
 }
@@ -278,7 +272,6 @@ async function openWithState(
   lock: StoreLock | null
 ): Promise<OpenedStore> {
   const { platform, logger, directory } = options
-  const { events, counters } = persistent
   const tables = createTables(bootId, options.coreOnly)
   const queues = new QueueTable()
   const restored = await restore(state, tables, queues, bootId, logger)
@@ -299,6 +292,7 @@ async function openWithState(
   )
   await index.open(restored.runs)
   const store = new OpenedStore({
+    ...persistent,
     platform,
     logger,
     directory,
@@ -307,10 +301,6 @@ async function openWithState(
     queues,
     files,
     index,
-    counters,
-    events,
-    gate: persistent.gate,
-    stateRepair: persistent.stateRepair,
     restored,
     lock,
     bootId,
@@ -322,8 +312,6 @@ async function openWithState(
     openTieredStore: options.openTieredStore ?? null,
     uniqueQueueOffsets: options.uniqueQueueOffsets ?? false,
     entryBytesMax: entryBytesMax(options.raft.segmentBytes),
-    pullLimits: persistent.pullLimits,
-    retention: persistent.retention,
     scrub: {
       bytesPerSecond: options.scrubBytesPerSecond ?? SCRUB_BYTES_PER_SECOND,
       intervalMs: options.scrubIntervalMs ?? 7 * 24 * HOUR_MS

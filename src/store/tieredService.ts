@@ -1,34 +1,18 @@
 /** The store's hook for `src/tiered`, which is loaded only if the broker has a bucket. */
-import type { Logger, Platform } from '../platform/index.ts'
-import type { Entry, RaftNode, SavedState } from '../raft/index.ts'
+
+import type { Entry, SavedState } from '../raft/index.ts'
 import type { Checkpoints } from './checkpoint/checkpoint.ts'
-import type { StoreCounters } from './counters.ts'
+import type { StoreContext } from './context.ts'
 import type { FeatureLevel } from './featureLevel.ts'
-import type { KeyIndex } from './keys/keyIndex.ts'
-import type { Machine } from './machine.ts'
-import type { QueueFiles } from './queues/queueFiles.ts'
-import type { QueueTable } from './queues/queueTable.ts'
-import type { BucketReader, WholeLog, WholeLogHost } from './read/wholeLog.ts'
+import type { BucketReader, WholeLogHost } from './read/wholeLog.ts'
 import type { CommandResult } from './state/types.ts'
-import type { StoreClock } from './storeClock.ts'
 import type { Command } from './tables/commands.ts'
 
-export interface TieredHost extends Omit<WholeLogHost, 'bucket'> {
-  readonly platform: Platform
-  readonly logger: Logger
-  readonly directory: string
-  readonly segmentBytes: number
-  readonly delayLevelsMs: readonly number[]
-  readonly queues: QueueTable
-  readonly files: QueueFiles
-  readonly index: KeyIndex
-  readonly machine: Machine
+export interface TieredHost
+  extends Omit<StoreContext, 'state' | 'tables'>,
+    Omit<WholeLogHost, 'bucket'> {
   readonly checkpoints: Checkpoints
-  readonly counters: StoreCounters
-  readonly storeClock: StoreClock
   readonly featureLevel: FeatureLevel
-  readonly whole: WholeLog
-  node(): RaftNode
   /**
    * Like `WritableStore.execute`, but rejects with NotLeaderError unless this is Raft term `term`.
    */

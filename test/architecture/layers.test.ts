@@ -36,7 +36,7 @@ const MODULES = {
       ...['database', 'storeOwner.ts', 'storeLock.ts', 'state', 'queues', 'keys', 'pages'],
       ...['values', 'metadata', 'epochs', 'locks'],
       ...['tables', 'applied.ts', 'listeners.ts', 'featureLevel.ts'],
-      ...['read', 'append', 'machine.ts', 'checkpoint', 'repair', 'tieredService.ts'],
+      ...['read', 'append', 'machine.ts', 'context.ts', 'checkpoint', 'repair', 'tieredService.ts'],
       ...['retention', 'runtime.ts'],
       ...['options.ts', 'storeParts.ts', 'openedStore.ts', 'store.ts', 'openStore.ts'],
       ...['offline', 'backup']

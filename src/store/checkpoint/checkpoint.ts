@@ -10,26 +10,21 @@
  * topic was deleted, and at shutdown. After a power loss, startup resumes from the last synced
  * index; no queue was removed since then.
  */
+
 import {
   bufferLimit,
-  type Clock,
   endOfTick,
-  type Logger,
   LogThrottle,
-  type MemoryBudget,
   Mutex,
   pause,
   type Timer
 } from '../../platform/index.ts'
-import type { StoreCounters } from '../counters.ts'
-import type { KeyValueChange, KeyValueStore } from '../database/keyValueStore.ts'
+import type { StoreContext } from '../context.ts'
+import type { KeyValueChange } from '../database/keyValueStore.ts'
 import { encodeQueue, queueKey } from '../database/tablesCodec.ts'
-import type { KeyIndex } from '../keys/keyIndex.ts'
-import type { Machine } from '../machine.ts'
 import { type ConsumeQueue, UNIT_BYTES } from '../queues/consumeQueue.ts'
-import type { QueueFiles } from '../queues/queueFiles.ts'
 import { type MergedChanges, Pressure } from '../state/table.ts'
-import { type Tables, unsavedRecords } from '../tables/tables.ts'
+import { unsavedRecords } from '../tables/tables.ts'
 import { encodeMeta, META_VERSION, type MetaRecord } from './metaRecord.ts'
 
 const SYNC_INTERVAL_MS = 10_000
@@ -66,18 +61,7 @@ const [URGENT_RECORDS_MIN, URGENT_RECORDS_MAX] = [4_096, 50_000]
 const HOT_UNITS_MIN = 32
 const HOT_UNITS_MAX = 4096
 
-export interface CheckpointHost {
-  readonly clock: Clock
-  readonly memory: MemoryBudget
-  readonly logger: Logger
-  readonly state: KeyValueStore
-  readonly files: QueueFiles
-  readonly tables: Tables
-  readonly machine: Machine
-  readonly index: KeyIndex
-  readonly counters: StoreCounters
-  readonly bootId: string
-  readonly delayLevelsMs: readonly number[]
+export interface CheckpointHost extends StoreContext {
   durableIndex(): number
 }
 

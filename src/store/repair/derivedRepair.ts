@@ -3,10 +3,9 @@
  * Readers report damage, and can wait for the rebuild. If the log itself is damaged there, the
  * peers repair it meanwhile. Failed rebuilds are retried later, and do not block the others.
  */
-import { backoffMs, type Clock, pause, type Timer } from '../../platform/index.ts'
+import { backoffMs, pause, type Timer } from '../../platform/index.ts'
 import { topicSeed } from '../keyHash.ts'
 import type { RunRecord } from '../keys/indexRun.ts'
-import type { KeyIndex } from '../keys/keyIndex.ts'
 import { addKeys } from '../keys/keySink.ts'
 import type { ConsumeQueue } from '../queues/consumeQueue.ts'
 import type { StoredMessageView } from '../storedMessageView.ts'
@@ -21,10 +20,7 @@ const RETRY_MAX_MS = 60_000
 /** Limit of readers that wait for damaged blocks. */
 const WAITING_MAX = 4096
 
-export interface DerivedRepairHost extends Omit<QueueRepairHost, 'isDamaged' | 'done' | 'failed'> {
-  readonly clock: Clock
-  readonly index: KeyIndex
-}
+export type DerivedRepairHost = Omit<QueueRepairHost, 'isDamaged' | 'done' | 'failed'>
 
 export interface DerivedDamage {
   /** Blocks waiting to be rebuilt. */

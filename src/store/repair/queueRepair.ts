@@ -4,18 +4,12 @@
  * with one does not block the others.
  */
 
-import type { Logger } from '../../platform/index.ts'
 import { putInt32, putInt64 } from '../../protocol/index.ts'
-import type { LogReader } from '../../raft/index.ts'
 import type { Checkpoints } from '../checkpoint/checkpoint.ts'
-import type { KeyValueStore } from '../database/keyValueStore.ts'
+import type { StoreContext } from '../context.ts'
 import { type ConsumeQueue, UNIT_BYTES, UnitSpan, unitPosition } from '../queues/consumeQueue.ts'
 import { checkedCrc } from '../queues/queueChecks.ts'
-import type { QueueFiles } from '../queues/queueFiles.ts'
-import type { QueueTable } from '../queues/queueTable.ts'
-import type { WholeLog } from '../read/wholeLog.ts'
 import { belongsToQueue } from '../storedMessageView.ts'
-import type { Tables } from '../tables/tables.ts'
 import { tagsCodeOf } from '../tagsCode.ts'
 import { writtenOffBefore } from '../values/writtenOff.ts'
 import { type ScanVisitor, scanMessages } from './logScan.ts'
@@ -23,16 +17,8 @@ import { type ScanVisitor, scanMessages } from './logScan.ts'
 /** Corresponds to 40 MiB of units. */
 const BLOCKS_AT_ONCE = 2048
 
-export interface QueueRepairHost {
-  readonly logger: Logger
-  readonly state: KeyValueStore
-  readonly files: QueueFiles
-  readonly queues: QueueTable
+export interface QueueRepairHost extends StoreContext {
   readonly checkpoints: Checkpoints
-  readonly delayLevelsMs: readonly number[]
-  readonly tables: Tables
-  readonly whole: WholeLog
-  log(): LogReader
   appliedPosition(): number
   /** Marks the queue's record as dirty. */
   markDirty(queue: ConsumeQueue): void

@@ -8,14 +8,12 @@
  * It reads at most `bytesPerSecond`, or an eighth of that while the log grows faster. The progress
  * is stored in the state database.
  */
-import type { Clock, Logger, Timer } from '../../platform/index.ts'
-import type { RaftNode } from '../../raft/index.ts'
-import { type KeyValueStore, StateDamagedError } from '../database/keyValueStore.ts'
+
+import type { Timer } from '../../platform/index.ts'
+import type { StoreContext } from '../context.ts'
+import { StateDamagedError } from '../database/keyValueStore.ts'
 import { RecordKind, type ScrubRecord } from '../database/tablesCodec.ts'
-import type { KeyIndex } from '../keys/keyIndex.ts'
 import { UNIT_BYTES } from '../queues/consumeQueue.ts'
-import type { QueueFiles } from '../queues/queueFiles.ts'
-import type { QueueTable } from '../queues/queueTable.ts'
 import type { StateIntegrity } from './stateIntegrity.ts'
 
 const STEP_BYTES = 256 * 1024
@@ -45,15 +43,8 @@ export interface ScrubStatus {
   readonly lastRoundMs: number
 }
 
-export interface ScrubberHost {
-  readonly clock: Clock
-  readonly logger: Logger
-  readonly state: KeyValueStore
-  readonly queues: QueueTable
-  readonly files: QueueFiles
-  readonly index: KeyIndex
+export interface ScrubberHost extends StoreContext {
   readonly integrity: StateIntegrity
-  node(): RaftNode
 }
 
 const NEW_RECORD: ScrubRecord = {

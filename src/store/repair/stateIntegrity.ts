@@ -3,13 +3,12 @@
  * hash that members compare. A damaged state is never copied, and is discarded once another member
  * leads. The log or a snapshot then rebuilds it.
  */
-import { type Clock, type Logger, ownVersion, PeriodicTask, pause } from '../../platform/index.ts'
-import type { RaftNode } from '../../raft/index.ts'
+
+import { ownVersion, PeriodicTask, pause } from '../../platform/index.ts'
 import type { Checkpoints } from '../checkpoint/checkpoint.ts'
-import { type KeyValueStore, StateDamagedError } from '../database/keyValueStore.ts'
+import type { StoreContext } from '../context.ts'
+import { StateDamagedError } from '../database/keyValueStore.ts'
 import { RecordKind } from '../database/tablesCodec.ts'
-import type { Machine } from '../machine.ts'
-import type { Tables } from '../tables/tables.ts'
 import { HASH_NAMESPACE, HASH_ROUND, hashState, type StateHash } from './stateHash.ts'
 
 const CHECK_INTERVAL_MS = 2_000
@@ -20,12 +19,7 @@ const COMPACTED_INTERVAL_MS = 10_000
 const HASHED_BYTES_PER_MS = 8 * 1024
 const COPIED_KEY = Buffer.from(RecordKind.copied)
 
-export interface StateIntegrityHost {
-  readonly clock: Clock
-  readonly logger: Logger
-  readonly state: KeyValueStore
-  readonly tables: Tables
-  readonly machine: Machine
+export interface StateIntegrityHost extends StoreContext {
   readonly checkpoints: Checkpoints
   readonly stateRepair: {
     /** Whether the last hash differed. If a rebuild has not helped, another would not either. */
@@ -33,7 +27,6 @@ export interface StateIntegrityHost {
     /** Reopens the store without its state. */
     discard(): void
   }
-  node(): RaftNode
 }
 
 export class StateIntegrity {

@@ -4,18 +4,12 @@
  * were added later displace messages only to keep sends from being rejected, and only while they
  * are small next to the log: a runaway program must not empty it.
  */
+
 import { join } from 'node:path'
-import {
-  bytesText,
-  type Clock,
-  type Disk,
-  type DiskSpace,
-  directoryBytes,
-  type Logger
-} from '../../platform/index.ts'
-import type { RaftNode, RaftStatus } from '../../raft/index.ts'
+import { bytesText, type DiskSpace, directoryBytes } from '../../platform/index.ts'
+import type { RaftStatus } from '../../raft/index.ts'
+import type { StoreContext } from '../context.ts'
 import { OTHER_FILES, OWN_NAMES } from '../storeOwner.ts'
-import type { Tables } from '../tables/tables.ts'
 
 /** Interval at which the store's files are measured while the disk has enough space, ms. */
 const MEASURE_MS = 600_000
@@ -50,14 +44,10 @@ export function fullPercentOf({ diskFullPercent }: DiskUsageSettings, totalBytes
   return Math.max(diskFullPercent, 100 - (100 * FULL_FREE_BYTES) / totalBytes)
 }
 
-export interface DiskUsageHost {
-  readonly clock: Clock
-  readonly disk: Disk
-  readonly logger: Logger
-  readonly directory: string
-  readonly tables: Tables
-  node(): RaftNode
-}
+export type DiskUsageHost = Pick<
+  StoreContext,
+  'clock' | 'disk' | 'logger' | 'directory' | 'tables' | 'node'
+>
 
 /** State of this member's disk, at most a few seconds old. */
 export interface DiskUsageView {

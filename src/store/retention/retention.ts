@@ -67,7 +67,6 @@ export interface RetentionSettings extends DiskUsageSettings, PolicySettings {
 }
 
 export interface RetentionHost extends DiskUsageHost, CountingHost {
-  readonly tables: Tables
   readonly queues: QueueTable
   readonly lookups: FeatureLookups
   readonly losses: Losses
@@ -75,6 +74,7 @@ export interface RetentionHost extends DiskUsageHost, CountingHost {
   readonly trimmer: Trimmer
   /** Whether tiered storage is configured on this member. */
   readonly hasBucket: boolean
+  /** null if this member has no bucket. */
   readonly verifier: TrimVerifier | null
   /** See `Store.onPinned`. */
   pinned(position: number): void

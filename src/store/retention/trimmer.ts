@@ -6,41 +6,28 @@
  *
  * With tiered storage, queues and key index follow its start instead of the local log's.
  */
-import { type Clock, type Disk, endOfTick, type Logger } from '../../platform/index.ts'
-import type { RaftNode, SavedState } from '../../raft/index.ts'
+
+import { endOfTick } from '../../platform/index.ts'
+import type { SavedState } from '../../raft/index.ts'
 import type { Checkpoints } from '../checkpoint/checkpoint.ts'
 import { LocalSnapshot } from '../checkpoint/localSnapshot.ts'
+import type { StoreContext } from '../context.ts'
 import { StateDamagedError } from '../database/keyValueStore.ts'
-import type { KeyIndex } from '../keys/keyIndex.ts'
-import type { Machine } from '../machine.ts'
 import type { PageIndex } from '../pages/pageIndex.ts'
 import type { ConsumeQueue } from '../queues/consumeQueue.ts'
-import type { QueueFiles } from '../queues/queueFiles.ts'
-import type { QueueTable } from '../queues/queueTable.ts'
 import type { Lookups } from '../read/lookups.ts'
-import type { Tables } from '../tables/tables.ts'
 
 /** Light message queues that are checked per event loop tick, about a millisecond. */
 const LIGHT_PER_TICK = 10_000
 
-export interface TrimmerHost {
-  readonly clock: Clock
-  readonly logger: Logger
-  readonly tables: Tables
-  readonly queues: QueueTable
-  readonly files: QueueFiles
-  readonly index: KeyIndex
+export interface TrimmerHost extends StoreContext {
   readonly pages: PageIndex
-  readonly machine: Machine
   readonly lookups: Lookups
   readonly checkpoints: Checkpoints
-  readonly disk: Disk
-  readonly directory: string
   /** Dumps the last checkpoint; null if the state has no files that could be damaged. */
   readonly saveState: ((path: string) => Promise<SavedState>) | null
   /** Whether the disk is so full that even a snapshot transfer must not delay the trim. */
   mustTrim(): boolean
-  node(): RaftNode
 }
 
 export class Trimmer {

@@ -2,13 +2,13 @@
  * Handles applied entries that no peer repairs (R-D15). Every member restores them from its memory
  * or the bucket if it can, and replaces them with placeholders once the group has written them off.
  */
-import { type Logger, Mutex, PeriodicTask, reasonOf } from '../../platform/index.ts'
-import { ifDamaged, type LostRange, type RaftNode } from '../../raft/index.ts'
+
+import { Mutex, PeriodicTask, reasonOf } from '../../platform/index.ts'
+import { ifDamaged, type LostRange } from '../../raft/index.ts'
 import type { Checkpoints } from '../checkpoint/checkpoint.ts'
+import type { StoreContext } from '../context.ts'
 import { QueueDamagedError } from '../queues/queueFiles.ts'
-import type { QueueTable } from '../queues/queueTable.ts'
 import { NO_BUCKET } from '../read/wholeLog.ts'
-import type { StoreClock } from '../storeClock.ts'
 import type { Command } from '../tables/commands.ts'
 import type { TieredStore } from '../tieredService.ts'
 import { putWrittenOff, type WrittenOff, writtenOff, writtenOffAt } from '../values/writtenOff.ts'
@@ -19,13 +19,9 @@ const CHECK_MS = 1_000
 /** Pause after a search, which reads whole segments. */
 const RETRY_MS = 30_000
 
-export interface WriteOffsHost extends CountingHost {
-  readonly logger: Logger
-  readonly queues: QueueTable
+export interface WriteOffsHost extends StoreContext, CountingHost {
   readonly checkpoints: Checkpoints
-  readonly storeClock: StoreClock
   readonly tiered: TieredStore | null
-  node(): RaftNode
 }
 
 export interface WriteOffPlan {

@@ -4,22 +4,19 @@
  * expire in the bucket, or in a gap.
  */
 
-import type { Logger } from '../../../platform/index.ts'
-import type { RaftNode, SegmentInfo } from '../../../raft/index.ts'
+import type { SegmentInfo } from '../../../raft/index.ts'
 import { oldestReadable } from '../../metadata/trims.ts'
-import type { WholeLog } from '../../read/wholeLog.ts'
 import { backlogsText } from '../../retention/backlogReport.ts'
 import { keepsUnfinished, type PolicySettings } from '../../retention/diskPolicy.ts'
 import { firstPinned } from '../../retention/logPins.ts'
-import type { Loss, Losses } from '../../retention/losses.ts'
+import type { Loss } from '../../retention/losses.ts'
+import type { RetentionHost } from '../../retention/retention.ts'
 import {
   type CountingHost,
   firstUnresolved,
   lossesOfTrim,
   owedBacklogs
 } from '../../retention/unconsumed.ts'
-import type { Tables } from '../../tables/tables.ts'
-import type { TrimVerifier } from '../../tieredService.ts'
 import type { StoredSegment } from './tiered.ts'
 
 export interface TieredSettings extends PolicySettings {
@@ -29,17 +26,8 @@ export interface TieredSettings extends PolicySettings {
   tieredEnds: boolean
 }
 
-export interface TieredRetentionHost extends CountingHost {
-  /** null if this member has no bucket. */
-  readonly verifier: TrimVerifier | null
-  readonly logger: Logger
-  readonly tables: Tables
-  readonly losses: Losses
-  readonly whole: WholeLog
-  node(): RaftNode
-  /** See `Store.onPinned`. */
-  pinned(position: number): void
-}
+export type TieredRetentionHost = CountingHost &
+  Pick<RetentionHost, 'verifier' | 'logger' | 'losses' | 'whole' | 'node' | 'pinned'>
 
 export class TieredRetention {
   /** The reason why the last pass could not free disk space; null if it did, or did not need to. */
