@@ -2,13 +2,14 @@ import type { Logger, Platform } from '../platform/index.ts'
 import type { ProposalSource, RaftNode, RaftOptions, StateMachine } from '../raft/index.ts'
 import type { KeyValueStore } from './database/keyValueStore.ts'
 import type { PullLimits } from './read/pull.ts'
+import type { RetentionSettings } from './retention/retention.ts'
 import type { OpenTieredStore } from './tieredService.ts'
 
 /**
  * Times in ms, sizes in bytes. Brackets name RocketMQ's configuration keys (`MessageStoreConfig`,
  * `BrokerConfig`).
  */
-export interface StoreOptions {
+export interface StoreOptions extends Partial<Omit<RetentionSettings, 'suspendsTimeToLive'>> {
   platform: Platform
   logger: Logger
   /** [storePathRootDir] Contains `raft`, `consumequeue`, `index`, `pages` and `state`. */
@@ -19,28 +20,8 @@ export interface StoreOptions {
   consumeQueueFileBytes?: number
   /** [messageDelayLevel] Parsed; index 0 is level 1. Default: RocketMQ's 18 levels. */
   delayLevelsMs?: readonly number[]
-  /** [fileReservedTime] Default 72 h. */
-  fileReservedMs?: number
-  /** [deleteWhen] Hours of the local day. Default [4]. */
-  deleteWhenHours?: readonly number[]
-  /** [diskMaxUsedSpaceRatio] Percent. Default 75. */
-  diskMaxUsedPercent?: number
-  /** [diskSpaceCleanForciblyRatio] Default 85. */
-  diskForcePercent?: number
-  /** [diskSpaceWarningLevelRatio] Sends are rejected above it. Default 90. */
-  diskFullPercent?: number
-  /** [cleanFileForciblyEnable] Default null: not set. */
-  cleanFileForcibly?: boolean | null
-  /** [protectUnconsumedMessages] Default false. */
-  protectsAllGroups?: boolean
   /** [objectStoreBucket] Default: this member has no bucket. */
   openTieredStore?: OpenTieredStore | undefined
-  /** [objectStoreBucket=none] Default false. */
-  tieredEnds?: boolean
-  /** [tieredStoreFileReservedTime] Default: no limit. */
-  tieredReservedMs?: number
-  /** [cleanResourceInterval] Default 10 000. */
-  cleanIntervalMs?: number
   /**
    * [scrubBytesPerSecond] Rate of the background verification of the disk; 0 disables it. Default 8
    * MiB/s.
@@ -79,19 +60,4 @@ export interface StoreOptions {
 }
 
 /** Settings that can change while the store is open. */
-export type StoreSettings = Pick<
-  StoreOptions,
-  | 'fileReservedMs'
-  | 'deleteWhenHours'
-  | 'diskMaxUsedPercent'
-  | 'diskForcePercent'
-  | 'diskFullPercent'
-  | 'cleanFileForcibly'
-  | 'protectsAllGroups'
-  | 'tieredEnds'
-  | 'tieredReservedMs'
-  | 'pullLimits'
-> & {
-  /** Whether `reserve.time` expires no further messages. */
-  suspendsTimeToLive?: boolean
-}
+export type StoreSettings = Partial<RetentionSettings> & Pick<StoreOptions, 'pullLimits'>

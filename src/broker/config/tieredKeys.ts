@@ -1,4 +1,5 @@
 import { enumKey, intKey, type Keys, longKey, stringKey } from '../../protocol/index.ts'
+import type { ConfigValues } from './table.ts'
 
 /** Keys for tiered storage (docs/operating/tiered-storage.md). Five have RocketMQ 5.5's names. */
 export const tieredKeys = {
@@ -79,17 +80,6 @@ export interface BucketSettings {
  */
 export const NO_TIERED_STORAGE = 'none'
 
-type Values = Record<
-  | 'objectStoreBucket'
-  | 'objectStoreEndpoint'
-  | 'objectStoreRegion'
-  | 'objectStoreAccessKey'
-  | 'objectStoreSecretKey'
-  | 'objectStoreEncryption'
-  | 'objectStoreKmsKeyId',
-  string
->
-
 /** Returns whether a value of `objectStoreBucket` enables tiered storage. */
 export function namesBucket(value: string): boolean {
   return value !== '' && value !== NO_TIERED_STORAGE
@@ -101,7 +91,7 @@ function withScheme(scheme: string, value: string): string {
 }
 
 /** Returns null if the broker has no bucket. */
-export function bucketSettings(values: Values, problems: string[]): BucketSettings | null {
+export function bucketSettings(values: ConfigValues, problems: string[]): BucketSettings | null {
   const bucket = values.objectStoreBucket.trim()
   if (!namesBucket(bucket)) return null
   const location = withScheme('s3', bucket)

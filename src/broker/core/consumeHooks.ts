@@ -1,4 +1,5 @@
 /** What features add to pulls and consumer offsets. */
+
 import type { PullHeader, RemotingCommand } from '../../protocol/index.ts'
 import type { Connection } from '../../remoting/index.ts'
 import type {
@@ -9,10 +10,8 @@ import type {
   StoreTables,
   TopicSettings
 } from '../../store/index.ts'
-import type { Caller } from './caller.ts'
+import type { Caller, HandlerResult } from './caller.ts'
 import type { LeaderTerm } from './leaderTerm.ts'
-
-type Result = RemotingCommand | null | Promise<RemotingCommand | null>
 
 /** The code and the offsets of a pull's response. */
 export interface PullPositions {
@@ -38,15 +37,20 @@ export type ReadQueue = (header: PullHeader, caller: Caller, part: QueuePart | n
 /** A step in the reads of one topic. Of each member, the topic's first stage that has it runs. */
 export interface PullStage {
   /** Takes each pull before all checks. It returns a response, or else null and calls `read`. */
-  pull?(request: RemotingCommand, header: PullHeader, caller: Caller, read: ReadQueue): Result
+  pull?(
+    request: RemotingCommand,
+    header: PullHeader,
+    caller: Caller,
+    read: ReadQueue
+  ): HandlerResult
   /** Returns why a group may not pull, or null. Runs after the check of the topic's permission. */
   groupProblem?(group: GroupSettings): string | null
   /** Takes each request that reads or commits an offset. `handle` is the core's handler. */
   offset?(
     request: RemotingCommand,
     caller: Caller,
-    handle: (request: RemotingCommand) => Result
-  ): Result
+    handle: (request: RemotingCommand) => HandlerResult
+  ): HandlerResult
   /** Replaces an operator's reset of a group. `timestamp` is in ms, -1 for the end. */
   reset?(
     reset: { term: LeaderTerm; group: string; timestamp: number; force: boolean },

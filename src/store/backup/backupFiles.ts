@@ -51,6 +51,7 @@ export interface Catalog {
 }
 
 type Row = [first: number, end: number, attempt: number, crc: number | null]
+type EncodedCatalog = Pick<Catalog, 'verifiedUntil'> & { log: Row[]; sorted?: Row[]; state: Row[] }
 
 export function nameOf(...numbers: readonly number[]): string {
   return numbers.map(number => String(number).padStart(DIGITS, '0')).join('-')
@@ -128,14 +129,7 @@ export async function readCatalog(
   const bytes = await readIfExists(target, catalogName(point))
   if (bytes === null || bytes.length <= 4 || crc32(bytes.subarray(4)) !== bytes.readUInt32BE(0))
     return null
-  const found = JSON.parse(bytes.toString('utf8', 4)) as Omit<
-    Catalog,
-    'log' | 'sorted' | 'state'
-  > & {
-    log: Row[]
-    sorted?: Row[]
-    state: Row[]
-  }
+  const found = JSON.parse(bytes.toString('utf8', 4)) as EncodedCatalog
   return {
     ...found,
     log: found.log.map(row => logPart(...row)),

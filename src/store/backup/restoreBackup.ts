@@ -118,6 +118,8 @@ interface Found {
   readonly manifest: Manifest
 }
 
+type LogEnd = Pick<Manifest, 'index' | 'indexTerm' | 'headerCrc' | 'endPosition'>
+
 function planOf({ point, manifest }: Found): BackupPlan {
   return { manifest, base: point, points: [point], timeMs: point.timeMs }
 }
@@ -165,7 +167,7 @@ async function truncateAfter(
   beforeMs: number | undefined,
   untilMs: number
 ): Promise<Manifest> {
-  let end: Pick<Manifest, 'index' | 'indexTerm' | 'headerCrc' | 'endPosition'> | null = before
+  let end: LogEnd | null = before
   /** Wall-clock time minus log time, ms. */
   let clockOffsetMs: number | null = null
   let cut: Manifest | null = null
@@ -202,11 +204,7 @@ async function truncateAfter(
 }
 
 /** `at`: the segment of the first entry that is left out. */
-function endingWith(
-  whole: Manifest,
-  end: Pick<Manifest, 'index' | 'indexTerm' | 'headerCrc' | 'endPosition'> | null,
-  at: number
-): Manifest {
+function endingWith(whole: Manifest, end: LogEnd | null, at: number): Manifest {
   if (end === null) throw new Error('no message was stored until then')
   const { index, indexTerm, headerCrc, endPosition } = end
   const segments = whole.segments.slice(0, at + 1).filter(({ firstIndex }) => firstIndex <= index)

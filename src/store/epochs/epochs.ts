@@ -43,20 +43,13 @@ export interface DueFork {
 }
 
 /** Read-only view of `EpochTable`. */
-export interface EpochsView {
-  /** null if the log's offsets never leapt. */
-  readonly current: Epoch | null
-  /** null unless the log has forked and no leader has begun the next epoch yet. */
-  readonly due: DueFork | null
-  /** Returns the lowest offset that a new message of the queue may get. */
-  epochBaseOffset(topic: string, queueId: number): number
-  /** Returns the first offset of the epoch that the offset belongs to; 0 before the first fork. */
-  startOf(offset: number): number
-}
+export type EpochsView = Readonly<Omit<EpochTable, 'load' | 'forked' | 'begin'>>
 
 /** Stored as values, so checkpoints, snapshots and backups include it. */
-export class EpochTable implements EpochsView {
+export class EpochTable {
+  /** null if the log's offsets never leapt. */
   current: Epoch | null = null
+  /** null unless the log has forked and no leader has begun the next epoch yet. */
   due: DueFork | null = null
   #epochs: readonly Epoch[] = []
   readonly #put: (key: string, value: string | null) => void
@@ -88,12 +81,14 @@ export class EpochTable implements EpochsView {
     this.#put(DUE_KEY, null)
   }
 
+  /** Returns the lowest offset that a new message of the queue may get. */
   epochBaseOffset(topic: string, queueId: number): number {
     if (this.current === null || !followsEpochs(topic)) return 0
     const { firstOffset } = this.current
     return this.#dense.has(firstOffset, topic, queueId) ? 0 : firstOffset
   }
 
+  /** Returns the first offset of the epoch that the offset belongs to; 0 before the first fork. */
   startOf(offset: number): number {
     return this.#epochs.findLast(({ firstOffset }) => firstOffset <= offset)?.firstOffset ?? 0
   }

@@ -8,14 +8,10 @@ import type { EpochsView } from './epochs.ts'
 export const GAPS_NAMESPACE = 'offsetGaps'
 
 /** Read-only view of `GapTable`. */
-export interface GapsView {
-  readonly isEmpty: boolean
-  /** Returns `NO_GAPS` for a queue without any. */
-  of(topic: string, queueId: number): QueueGaps
-}
+export type GapsView = Pick<GapTable, 'isEmpty' | 'of'>
 
 /** Stored as values, so checkpoints, snapshots and backups include it. */
-export class GapTable implements GapsView {
+export class GapTable {
   readonly #topics = new Map<string, Map<number, QueueGaps>>()
   readonly #put: (key: string, value: string | null) => void
 
@@ -28,6 +24,7 @@ export class GapTable implements GapsView {
     return this.#topics.size === 0
   }
 
+  /** Returns `NO_GAPS` for a queue without any. */
   of(topic: string, queueId: number): QueueGaps {
     return this.isEmpty ? NO_GAPS : (this.#topics.get(topic)?.get(queueId) ?? NO_GAPS)
   }

@@ -14,6 +14,7 @@
  */
 
 import { getInt32, getInt64, putInt32, putInt64 } from '../../protocol/index.ts'
+import type { QueueRecord } from '../database/tablesCodec.ts'
 import { invariant } from '../state/table.ts'
 import type { Arrival } from './arrival.ts'
 
@@ -119,14 +120,7 @@ export class ConsumeQueue implements Arrival {
   }
 
   /** Restores the queue as the checkpoint left it, with no units in memory. */
-  restore(record: {
-    readonly minOffset: number
-    readonly maxOffset: number
-    readonly syncedOffset: number
-    readonly maxCrc: number
-    readonly syncedCrc: number
-    readonly checkedFrom: number
-  }): void {
+  restore(record: Omit<QueueRecord, 'topic' | 'queueId' | 'lacksFrom'>): void {
     // The units in memory would move to other offsets.
     invariant(this.#tailUnits === 0, 'a queue begins before its first message')
     const { maxOffset } = record

@@ -10,11 +10,14 @@ import type { Tables } from '../tables/tables.ts'
 
 export interface PolicySettings {
   /**
-   * null unless the operator has set it. With false, no unexpired segment is deleted. With true,
-   * only protected groups keep expired ones.
+   * [cleanFileForciblyEnable] null unless the operator has set it. With false, no unexpired segment
+   * is deleted. With true, only protected groups keep expired ones.
    */
   cleanFileForcibly: boolean | null
-  /** Whether groups are protected unless their attribute says otherwise. */
+  /**
+   * [protectUnconsumedMessages] Whether groups are protected unless their attribute says otherwise.
+   * Default false.
+   */
   protectsAllGroups: boolean
   /** Whether the log is the copy of a RocketMQ master, whose queues must not differ. */
   suspendsTimeToLive?: boolean

@@ -34,7 +34,9 @@ const FULL_FREE_BYTES = 4_096 * MIB
 const FORCE_FREE_BYTES = 6_144 * MIB
 
 export interface DiskUsageSettings {
+  /** [diskSpaceCleanForciblyRatio] Default 85. */
   diskForcePercent: number
+  /** [diskSpaceWarningLevelRatio] Sends are rejected above it. Default 90. */
   diskFullPercent: number
 }
 
@@ -50,47 +52,29 @@ export type DiskUsageHost = Pick<
 >
 
 /** State of this member's disk, at most a few seconds old. */
-export interface DiskUsageView {
-  /** Bytes that the store may use before sends are rejected; infinite if that is unknown. */
-  readonly capacityBytes: number
+export type DiskUsageView = Readonly<Omit<DiskUsage, 'check'>>
+
+export class DiskUsage {
   /**
    * Bytes that the log may have before messages are deleted early, on the disks of a majority;
    * infinite if that is unknown.
    */
-  readonly logCapacityBytes: number
+  logCapacityBytes = Number.POSITIVE_INFINITY
   /** Free bytes of the disk. */
-  readonly freeBytes: number
+  freeBytes = 0
   /** Disk usage in percent, rounded up as in RocketMQ. */
-  readonly usedPercent: number
+  usedPercent = 0
   /** Files that can still be created; infinite if the file system has no such limit. */
-  readonly freeInodes: number
-  /** Whether the usage has reached the mark at which the log is trimmed. */
-  readonly isNearlyFull: boolean
+  freeInodes = Number.POSITIVE_INFINITY
   /** Whether this node rejects sends. */
-  readonly isFull: boolean
-  /**
-   * Whether sends are rejected, but at least half of the space above that limit is free. The
-   * writes of consumers may use it, because those have to advance before anything can be deleted.
-   */
-  readonly hasOnlyReserve: boolean
+  isFull = false
   /** Bytes of other programs that push the disk beyond `diskForcePercent`; 0 if none do. */
-  readonly foreignBytes: number
+  foreignBytes = 0
   /** Position at which the log must start to fit on this disk; 0 if it fits. */
-  readonly trimTo: number
+  trimTo = 0
   /**
    * A description of both sizes if the disk is smaller than those of a majority; otherwise null.
    */
-  readonly smaller: string | null
-}
-
-export class DiskUsage implements DiskUsageView {
-  logCapacityBytes = Number.POSITIVE_INFINITY
-  freeBytes = 0
-  usedPercent = 0
-  freeInodes = Number.POSITIVE_INFINITY
-  isFull = false
-  foreignBytes = 0
-  trimTo = 0
   smaller: string | null = null
   /** Whether sends are rejected, or about to be, and no trim is in progress. */
   lacksSpace = false
@@ -139,11 +123,16 @@ export class DiskUsage implements DiskUsageView {
     return (this.#totalBytes * Math.max(0, this.#fullPercent - this.#forcePercent)) / 100
   }
 
+  /** Bytes that the store may use before sends are rejected; infinite if that is unknown. */
   get capacityBytes(): number {
     if (this.#totalBytes === 0) return Number.POSITIVE_INFINITY
     return Math.max(0, (this.#totalBytes * this.#fullPercent) / 100 - this.#baselineBytes)
   }
 
+  /**
+   * Whether sends are rejected, but at least half of the space above that limit is free. The
+   * writes of consumers may use it, because those have to advance before anything can be deleted.
+   */
   get hasOnlyReserve(): boolean {
     const node = this.#host.node()
     if (!this.isFull && node.hasDiskSpace) return false
@@ -180,6 +169,7 @@ export class DiskUsage implements DiskUsageView {
     return this.#percent > this.#forcePercent
   }
 
+  /** Whether the usage has reached the mark at which the log is trimmed. */
   get isNearlyFull(): boolean {
     return this.#percent > this.#forcePercent - this.#stepPercent
   }

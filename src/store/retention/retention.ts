@@ -57,12 +57,17 @@ const EXPIRE_INTERVAL_MS = 60_000
 const PINNED_BYTES = 16 * 1024 * 1024
 
 export interface RetentionSettings extends DiskUsageSettings, PolicySettings {
-  /** See `StoreOptions`. */
+  /** [tieredStoreFileReservedTime] Default: infinite, for no limit. */
   tieredReservedMs: number
+  /** [objectStoreBucket=none] Whether the operator has turned tiered storage off. Default false. */
   tieredEnds: boolean
+  /** [fileReservedTime] Default 72 h. */
   fileReservedMs: number
+  /** [deleteWhen] Hours of the local day. Default [4]. */
   deleteWhenHours: readonly number[]
+  /** [diskMaxUsedSpaceRatio] Percent. Default 75. */
   diskMaxUsedPercent: number
+  /** [cleanResourceInterval] Default 10 000. */
   cleanIntervalMs: number
 }
 

@@ -188,10 +188,7 @@ export class Dispatcher {
     return this.#broker.gate.rejection(request, originOf(caller))
   }
 
-  #unwrap(
-    wrapped: RemotingCommand,
-    connection: Connection
-  ): RemotingCommand | null | Promise<RemotingCommand | null> {
+  #unwrap(wrapped: RemotingCommand, connection: Connection): HandlerResult {
     const opened = unwrapForwarded(wrapped, connection)
     if (opened === null || !this.#handshakes.isMember(connection))
       // A member that has yet to apply a new key holds the request, as during an election.
@@ -221,11 +218,7 @@ export class Dispatcher {
     return this.#dispatch(handler, request, caller)
   }
 
-  #dispatch(
-    handler: Handler,
-    request: RemotingCommand,
-    caller: Caller
-  ): RemotingCommand | null | Promise<RemotingCommand | null> {
+  #dispatch(handler: Handler, request: RemotingCommand, caller: Caller): HandlerResult {
     const { admission } = this.#broker
     const { forwardAll, rejectAll, rejectLocal } = admission.current()
     if (forwardAll !== null && handler.aboutThisMember !== true) {
@@ -277,11 +270,7 @@ export class Dispatcher {
     })
   }
 
-  #call(
-    handler: Handler,
-    request: RemotingCommand,
-    caller: Caller
-  ): RemotingCommand | null | Promise<RemotingCommand | null> {
+  #call(handler: Handler, request: RemotingCommand, caller: Caller): HandlerResult {
     try {
       const broker = this.#broker
       if (!isAudited(request, caller, broker)) return handler.handle(request, caller, broker)

@@ -218,16 +218,7 @@ export class RegistrationRequests {
     brokerId: number,
     body: Buffer,
     compressed: boolean,
-    fields?: {
-      brokerAddr?: string
-      haServerAddr?: string
-      relayed?: true
-      leaderless?: boolean
-      quorum?: number
-      heartbeatTimeoutMillis?: number
-      peers?: string
-      tableId?: string
-    }
+    fields?: Partial<FieldsOf<typeof RequestCode.REGISTER_BROKER>>
   ): RemotingCommand {
     const { peers, selfId, leaderAddress, part } = this.#config.settings
     const self = peers.find(({ id }) => id === selfId)!

@@ -1,12 +1,7 @@
 import type { Clock, Timer } from '../../../platform/index.ts'
 
 /** Cumulative counters at one moment. */
-export interface RateCounters {
-  putMessages: number
-  getFound: number
-  getMissed: number
-  getMessages: number
-}
+export type RateCounters = Record<(typeof COUNTER_NAMES)[number], number>
 
 const SAMPLE_PERIOD_MS = 1_000
 /** Spans in GET_BROKER_RUNTIME_INFO, s. */

@@ -10,18 +10,8 @@ export const groupsOfConnectionMax = 1_000
 export const nameCharactersMax = 255
 
 /** A client process on one connection, according to its last heartbeat. */
-export interface ClientInfo {
-  readonly clientId: string
-  /** Access key of its heartbeats. */
-  readonly user?: string
-  /** The account whose quotas apply to it. */
-  readonly account?: string
+export interface ClientInfo extends Registrant {
   readonly connection: Connection
-  /** Language code and version ordinal of the frame. */
-  language: number
-  version: number
-  /** `<name>/<version>`, only of LedgerMQ's programs. */
-  readonly userAgent?: string | undefined
   /** Monotonic clock, ms. */
   lastHeartbeatMs: number
   /** Wall clock, ms since 1970; shown in lists. */
@@ -73,12 +63,16 @@ export function checkCapacity(
 }
 
 export interface Registrant {
-  clientId: string
-  user?: string
-  account?: string
+  readonly clientId: string
+  /** Access key of its heartbeats. */
+  readonly user?: string
+  /** The account whose quotas apply to it. */
+  readonly account?: string
+  /** Language code and version ordinal of the frame. */
   language: number
   version: number
-  userAgent?: string | undefined
+  /** `<name>/<version>`, only of LedgerMQ's programs. */
+  readonly userAgent?: string | undefined
 }
 
 /** Memory of a client's membership in a group, without its id. */

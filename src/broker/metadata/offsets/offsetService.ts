@@ -2,7 +2,6 @@ import { GATEWAY_GROUP } from '../../../protocol/index.ts'
 import { KeptSendBacks } from '../../../remoting/index.ts'
 import type { ConsumerOffset, Store } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
-import type { ConsumerTable } from '../clients/consumers.ts'
 import type { GroupService } from '../groups/index.ts'
 import { LimitReachedError } from '../topics/index.ts'
 import type { CommitOrder } from './commitOrder.ts'
@@ -15,7 +14,6 @@ type Needs = Pick<
   CoreContext,
   'store' | 'term' | 'config' | 'platform' | 'logger' | 'consumeHooks'
 > & {
-  readonly consumers: ConsumerTable
   readonly groups: GroupService
 }
 
@@ -71,7 +69,7 @@ export class OffsetService {
    * held the request. Throws NotLeaderError.
    */
   update(
-    offset: { group: string; topic: string; queueId: number; offset: number },
+    offset: ConsumerOffset,
     { heldMs, mayGoBack }: { heldMs: number; mayGoBack: boolean }
   ): void {
     if (this.local !== null) {
@@ -85,7 +83,7 @@ export class OffsetService {
 
   /** Like `update`, but resolves when the offset is committed. */
   async updateAndWait(
-    offset: { group: string; topic: string; queueId: number; offset: number },
+    offset: ConsumerOffset,
     { heldMs, mayGoBack }: { heldMs: number; mayGoBack: boolean }
   ): Promise<void> {
     const { term } = this.#broker

@@ -32,8 +32,6 @@ export interface QueuePull extends ClientVersion {
   readonly queueId: number
   /** Null unless it reads a part of a logical queue. */
   readonly part: object | null
-  /** The offset that the client sent. */
-  readonly requestedOffset: number
   offset: number
   commitOffset: number
   readonly numbering: PullNumbering

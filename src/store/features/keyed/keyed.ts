@@ -15,7 +15,7 @@
 import type { Failure } from '../../../protocol/index.ts'
 import type { KeyValueChange } from '../../database/keyValueStore.ts'
 import { topicSeed } from '../../keyHash.ts'
-import { QuotaUsage, type QuotaUsageView } from '../../state/quotaUsage.ts'
+import { QuotaUsage } from '../../state/quotaUsage.ts'
 import { KeyRecords, type KeyRecordsView } from './keyRecords.ts'
 import type { KeyState } from './keyState.ts'
 
@@ -57,16 +57,9 @@ export interface KeyedProgress {
 }
 
 /** Read-only view of `KeyedTable`. */
-export interface KeyedView {
-  /** Records of keys by group. */
-  readonly usage: QuotaUsageView
-  /** `failureBytes` of those records, by group. */
-  readonly failureUsage: QuotaUsageView
-  /** Memory that the keys take on a leader. */
-  readonly bytes: number
-  find(topic: string, group: string): KeyedProgress | undefined
-  all(): Iterable<KeyedProgress>
-}
+export type KeyedView = Readonly<
+  Pick<KeyedTable, 'usage' | 'failureUsage' | 'bytes' | 'find' | 'all'>
+>
 
 interface Progress extends KeyedProgress {
   serial: number
@@ -78,12 +71,15 @@ interface Progress extends KeyedProgress {
 /** Changed records by key, null for the group's own, and whether the state database has them. */
 type Dirty = Map<string | null, boolean>
 
-export class KeyedTable implements KeyedView {
+export class KeyedTable {
   readonly #all = new Map<string, Progress>()
   /** Changed records by `topic@group`. */
   #dirty = new Map<string, Dirty>()
+  /** Records of keys by group. */
   readonly usage = new QuotaUsage()
+  /** `failureBytes` of those records, by group. */
   readonly failureUsage = new QuotaUsage()
+  /** Memory that the keys take on a leader. */
   bytes = 0
   readonly #seed: number
   /** Number of entries in `#dirty`. */

@@ -5,6 +5,7 @@
  * of the replicated tables: it is derived from the log up to the same entry, and stored in full in
  * the state database and in snapshots.
  */
+
 import { BoundedMap } from '../../../platform/index.ts'
 import { isLightQueueAt, lightQueueOf } from '../../../protocol/index.ts'
 import type { KeyValueChange, KeyValueStore } from '../../database/keyValueStore.ts'
@@ -12,6 +13,7 @@ import { GapTable } from '../../epochs/offsetGaps.ts'
 import { LightQueues } from '../../metadata/optional.ts'
 import { UNIT_BYTES, type UnitSpan } from '../../queues/consumeQueue.ts'
 import { QuotaUsage, type QuotaUsageView } from '../../state/quotaUsage.ts'
+import type { StoredMessageView } from '../../storedMessageView.ts'
 import {
   LightArrival,
   type LightDrop,
@@ -178,11 +180,7 @@ export class LightTable extends LightQueues implements LightView {
   append(
     queue: LightQueue,
     offset: number,
-    message: {
-      readonly physicalOffset: number
-      readonly size: number
-      readonly storeTimestamp: number
-    },
+    message: Pick<StoredMessageView, 'physicalOffset' | 'size' | 'storeTimestamp'>,
     tags: number
   ): LightArrival {
     const isFirst = queue.maxOffset === 0

@@ -21,11 +21,6 @@ export interface Own {
   readonly pops: PopTable
 }
 
-export interface View {
-  /** Messages that were popped and not acknowledged. */
-  readonly pops: PopView
-}
-
 export interface Needs extends Own, OffsetTables, TopicsView, GroupsView, TrimView {
   readonly tiered: TieredView
 }
@@ -62,7 +57,7 @@ function pinned({ pops, tiered, trim }: Needs): number {
 export const popTable = {
   feature: { name: 'POP' },
   create: (): Own => ({ pops: new PopTable() }),
-  view: ({ pops }): View => ({ pops }),
+  view: ({ pops }): { readonly pops: PopView } => ({ pops }),
   commands: {
     /** Puts messages of a queue in flight for a pop, and moves the group's offset past them. */
     popTake: command({

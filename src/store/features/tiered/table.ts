@@ -9,11 +9,6 @@ export interface Own {
   readonly tiered: TieredTable
 }
 
-export interface View {
-  /** Segments in the group's bucket. Their messages stay readable before `trim`. */
-  readonly tiered: TieredView
-}
-
 export interface Needs extends Own, ValueTables, TopicsView, TrimView, Dispatcher {}
 
 function apply(tables: Needs, { change }: { change: TieredChange }, entry: EntryInfo): boolean {
@@ -26,7 +21,7 @@ function apply(tables: Needs, { change }: { change: TieredChange }, entry: Entry
 export const tieredTable = {
   feature: { name: 'tiered storage', namespace: HEAD_NAMESPACE },
   create: (tables): Own => ({ tiered: new TieredTable(topicRecordsOf(tables)) }),
-  view: ({ tiered }): View => ({ tiered }),
+  view: ({ tiered }): { readonly tiered: TieredView } => ({ tiered }),
   commands: {
     /**
      * Changes the record of the group's bucket. Members that do not support tiered storage halt

@@ -10,7 +10,7 @@ import { backlogsText } from '../../retention/backlogReport.ts'
 import { keepsUnfinished, type PolicySettings } from '../../retention/diskPolicy.ts'
 import { firstPinned } from '../../retention/logPins.ts'
 import type { Loss } from '../../retention/losses.ts'
-import type { RetentionHost } from '../../retention/retention.ts'
+import type { RetentionHost, RetentionSettings } from '../../retention/retention.ts'
 import {
   type CountingHost,
   firstUnresolved,
@@ -19,12 +19,8 @@ import {
 } from '../../retention/unconsumed.ts'
 import type { StoredSegment } from './tiered.ts'
 
-export interface TieredSettings extends PolicySettings {
-  /** Infinite for no limit. */
-  tieredReservedMs: number
-  /** Whether the operator has turned tiered storage off. */
-  tieredEnds: boolean
-}
+export type TieredSettings = PolicySettings &
+  Pick<RetentionSettings, 'tieredReservedMs' | 'tieredEnds'>
 
 export type TieredRetentionHost = CountingHost &
   Pick<RetentionHost, 'verifier' | 'logger' | 'losses' | 'whole' | 'node' | 'pinned'>
