@@ -11,21 +11,13 @@ import {
   readTimersBefore,
   type TimerRef
 } from './features/timers/timers.ts'
-import type { LookupsHost } from './read/lookups.ts'
 import type { Tables } from './tables/tables.ts'
 
 /** The lookups of the core and of all features. */
 export class FeatureLookups extends CompactedLookups {
-  readonly #host: LookupsHost
-
-  constructor(host: LookupsHost) {
-    super(host)
-    this.#host = host
-  }
-
   /** Store time of the last message that is only in tiered storage, ms; 0 if there is none. */
   get offloadedMs(): number {
-    const { tiered, trim } = this.#host.tables
+    const { tiered, trim } = this.host.tables
     return tiered.segments.findLast(each => each.firstPosition < trim.position)?.lastStoreMs ?? 0
   }
 
@@ -34,12 +26,12 @@ export class FeatureLookups extends CompactedLookups {
    * (inclusive), ordered by due time and log position.
    */
   timers(from: TimerRef, untilMs: number, max: number): Promise<TimerRef[]> {
-    return readTimers(this.#host.tables.timers, this.#host.state, from, untilMs, max)
+    return readTimers(this.host.tables.timers, this.host.state, from, untilMs, max)
   }
 
   /** Returns those of the timers that are neither delivered nor cancelled. */
   pendingTimers(timers: readonly TimerRef[]): Promise<TimerRef[]> {
-    return pendingTimers(this.#host.tables.timers, this.#host.state, timers)
+    return pendingTimers(this.host.tables.timers, this.host.state, timers)
   }
 
   /**
@@ -47,7 +39,7 @@ export class FeatureLookups extends CompactedLookups {
    * pending timers.
    */
   timersBefore(position: number, max: number): Promise<TimerRef[]> {
-    return readTimersBefore(this.#host.tables.timers, this.#host.state, position, max)
+    return readTimersBefore(this.host.tables.timers, this.host.state, position, max)
   }
 }
 

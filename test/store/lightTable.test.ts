@@ -12,17 +12,17 @@ async function load(state: MemoryState): Promise<LightTable> {
   for await (const block of state.entries(Buffer.from('U'), Buffer.from('[')))
     for (const [key, value] of block)
       if (key[0] === 'U'.charCodeAt(0)) table.load(key, value)
-      else if (key[0] === 'Z'.charCodeAt(0)) table.loadJournal(key, value)
-  table.loaded()
+      else if (key[0] === 'Z'.charCodeAt(0)) table.checkpoint.loadJournal(key, value)
+  table.checkpoint.loaded()
   return table
 }
 
 /** Returns the number of changes. */
 async function checkpoint(table: LightTable, state: MemoryState): Promise<number> {
   const changes: KeyValueChange[] = []
-  table.capture(changes)
+  table.checkpoint.capture(changes)
   await state.write(changes, { sync: false })
-  table.flushed()
+  table.checkpoint.flushed()
   return changes.length
 }
 
@@ -96,12 +96,12 @@ t.test('the table of light message queues', async t => {
     const name = '%LMQ%long'
     for (let message = 0; message < 200; message++) append(table, name)
     const changes: KeyValueChange[] = []
-    table.capture(changes)
+    table.checkpoint.capture(changes)
     table.obtain(name).nextOffset = 500
     table.drop({ name, maxOffset: null })
     append(table, name)
     await state.write(changes, { sync: false })
-    table.flushed()
+    table.checkpoint.flushed()
     t.match(contentOf(table), [[name, 0, 1, 0]])
     await checkpoint(table, state)
     t.strictSame(contentOf(await load(state)), contentOf(table))

@@ -290,7 +290,7 @@ t.test(
       [...keyed.find('keys', 'K')!.keys],
       [...leader.store.tables.keyed.find('keys', 'K')!.keys]
     )
-    t.strictSame([...keyed.find('keys', 'K')!.keys.keys(), keyed.usage.total], ['k@3', 1])
+    t.strictSame([...new Map(keyed.find('keys', 'K')!.keys).keys(), keyed.usage.total], ['k@3', 1])
     const expected = await everything(leader.store, group.sent)
     for (const member of group.members)
       t.strictSame(await everything(member.store, group.sent), expected, `${member.id} is equal`)

@@ -19,19 +19,15 @@ export class ConfigFileError extends Error {
  * kept.
  */
 export class ConfigFile {
-  readonly #path: string
+  readonly path: string
   readonly #disk: Disk
   /** Changes of a failed write, included in the next one. */
   readonly #pending = new Map<string, string>()
   readonly #mutex = new Mutex()
 
   constructor(path: string, disk: Disk) {
-    this.#path = path
+    this.path = path
     this.#disk = disk
-  }
-
-  get path(): string {
-    return this.#path
   }
 
   /**
@@ -47,12 +43,11 @@ export class ConfigFile {
     if (this.#pending.size === 0) return
     const changes = [...this.#pending]
     try {
-      const text = (await this.#disk.readFile(this.#path)).toString('latin1')
+      const text = (await this.#disk.readFile(this.path)).toString('latin1')
       const changed = changePropertiesFile(text, changes)
-      if (changed !== text)
-        await replaceFile(this.#disk, this.#path, Buffer.from(changed, 'latin1'))
+      if (changed !== text) await replaceFile(this.#disk, this.path, Buffer.from(changed, 'latin1'))
     } catch (error) {
-      throw new ConfigFileError(this.#path, { cause: error })
+      throw new ConfigFileError(this.path, { cause: error })
     }
     for (const [key, value] of changes)
       if (this.#pending.get(key) === value) this.#pending.delete(key)

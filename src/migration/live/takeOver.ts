@@ -277,7 +277,7 @@ export function missingClients(
   clients: readonly SourceClient[]
 ): SourceClient[] {
   return clients.filter(
-    ({ clientId }) => !producers.findClient(clientId) && !consumers.findClient(clientId)
+    ({ clientId }) => !producers.clients.find(clientId) && !consumers.clients.find(clientId)
   )
 }
 

@@ -20,11 +20,7 @@ export class QueueTable {
   readonly #byHash = new Map<number, TopicQueues>()
   #last: TopicQueues | null = null
   #serial = 0
-  #count = 0
-
-  get count(): number {
-    return this.#count
-  }
+  count = 0
 
   find(topic: string, queueId: number): ConsumeQueue | undefined {
     return this.#byName.get(topic)?.queues.get(queueId)
@@ -89,7 +85,7 @@ export class QueueTable {
       while (at !== null && at.next !== found) at = at.next
       if (at !== null) at.next = found.next
     }
-    this.#count -= found.queues.size
+    this.count -= found.queues.size
     return [...found.queues.values()]
   }
 
@@ -113,7 +109,7 @@ export class QueueTable {
     if (queue === undefined) {
       queue = new ConsumeQueue(topic.topic, queueId, this.#serial++, topic.keySeed)
       topic.queues.set(queueId, queue)
-      this.#count += 1
+      this.count += 1
     }
     return queue
   }

@@ -33,7 +33,7 @@ const SIGNS: Record<NonNullable<ClientRisk['sign']>, Affects> = {
     group.messageModel === 'CLUSTERING' &&
     // A gRPC client is registered by each proxy that it uses.
     member.userAgent?.startsWith('ledgermq-proxy') !== true &&
-    consumers.registrationsOf(member.clientId).some(other => isOtherProcess(member, other, group))
+    consumers.clients.all(member.clientId).some(other => isOtherProcess(member, other, group))
 }
 
 function sharesQueues({ messageModel, consumeType }: ConsumerGroup): boolean {

@@ -73,7 +73,7 @@ export class NameServerLink {
    * Why the last request failed; null if it did not. Only the first failure and the recovery are
    * logged.
    */
-  #failure: string | null = null
+  failure: string | null = null
   /** Monotonic time of the last response, in ms. */
   #respondedMs: number = Number.NEGATIVE_INFINITY
   /** Whether a caller timed out. Others do not wait until the next response arrives. */
@@ -81,7 +81,7 @@ export class NameServerLink {
   /**
    * Address of the broker that the name server considers the leader instead of this one, or null.
    */
-  #conflictingAddress: string | null = null
+  conflictingAddress: string | null = null
   #retry: Timer | null = null
   /** Callbacks for when the next request that is sent completes or fails. */
   #waiting: (() => void)[] = []
@@ -94,20 +94,12 @@ export class NameServerLink {
     })
   }
 
-  get conflictingAddress(): string | null {
-    return this.#conflictingAddress
-  }
-
-  get failure(): string | null {
-    return this.#failure
-  }
-
   /**
    * Returns whether this name server lists the broker, or null before its first response or
    * failure. A response older than `freshMs` does not count.
    */
   lists(freshMs: number): boolean | null {
-    if (this.#failure !== null) return false
+    if (this.failure !== null) return false
     if (this.#respondedMs === Number.NEGATIVE_INFINITY) return null
     return this.#host.clock.monotonicMs() - this.#respondedMs <= freshMs
   }
@@ -130,7 +122,7 @@ export class NameServerLink {
    */
   registerTopics(names: readonly string[]): Promise<void> {
     // A failing name server receives the whole table next.
-    if (this.#failure !== null || names.length === 0) return Promise.resolve()
+    if (this.failure !== null || names.length === 0) return Promise.resolve()
     for (const name of names) this.#topics.add(name)
     const isKnown = this.#tableTerm === this.#host.requests.leaderTerm
     if (!isKnown || this.#topics.size > TOPICS_MAX || this.#host.requests.needTable(names))
@@ -143,7 +135,7 @@ export class NameServerLink {
 
   /** Sends the whole table. Resolves like `registerTopics`. */
   async registerAndWait(): Promise<void> {
-    const responded = this.#failure !== null || this.#isLate ? null : this.#nextResponse()
+    const responded = this.failure !== null || this.#isLate ? null : this.#nextResponse()
     this.register()
     await responded
   }
@@ -250,7 +242,7 @@ export class NameServerLink {
     if (other !== undefined) this.#host.nameConflict(other, header.nameHeldBy === other)
     const isLeader = sent.brokerId === 0
     this.#compareLeader(command, isLeader ? header.masterAddr : undefined)
-    this.#tableTerm = isLeader && this.#conflictingAddress === null ? sent.term : null
+    this.#tableTerm = isLeader && this.conflictingAddress === null ? sent.term : null
     this.#host.logger.debug('Registered', { nameServer: this.address, ...sent })
     if (body !== null && body.length > 0) this.#host.onResponse(body)
     if (this.#tableTerm !== null) this.#host.onRegistered?.(this.address)
@@ -263,12 +255,12 @@ export class NameServerLink {
   #compareLeader(command: RemotingCommand, leader: string | undefined): void {
     const { header } = typedRequest(RequestCode.REGISTER_BROKER, command)
     const conflictingAddress = leader === undefined || leader === header.brokerAddr ? null : leader
-    if (conflictingAddress !== null && conflictingAddress !== this.#conflictingAddress)
+    if (conflictingAddress !== null && conflictingAddress !== this.conflictingAddress)
       this.#host.logger.warn(
         `LMQ3012: Clients do not see this broker: ${conflictingAddress} has the same brokerName. If it replaced this broker, start this one with an empty storePathRootDir, as its slave; if both are members of one group, ignore this; else set another brokerName`,
         { nameServer: this.address, brokerName: header.brokerName }
       )
-    this.#conflictingAddress = conflictingAddress
+    this.conflictingAddress = conflictingAddress
   }
 
   async #sendTopics(): Promise<void> {
@@ -288,17 +280,17 @@ export class NameServerLink {
   }
 
   #succeeded(): void {
-    if (this.#failure !== null)
+    if (this.failure !== null)
       this.#host.logger.info('Name server reachable again', { nameServer: this.address })
-    this.#failure = null
+    this.failure = null
     this.#isLate = false
     this.#respondedMs = this.#host.clock.monotonicMs()
   }
 
   #failed(reason: string): void {
     this.disconnected()
-    const isNew = this.#failure === null
-    this.#failure = reason
+    const isNew = this.failure === null
+    this.failure = reason
     if (!isNew || !this.#isOpen) return
     this.#host.logger.warn('LMQ3013: Registration failed, retrying', {
       nameServer: this.address,

@@ -1,7 +1,7 @@
 import { type Clock, type Logger, reasonOf, type Timer } from '../../../platform/index.ts'
 import { KVTable, RequestCode } from '../../../protocol/index.ts'
 import type { RemotingClient } from '../../../remoting/index.ts'
-import { CLUSTER, type Store, type TopicSettings } from '../../../store/index.ts'
+import { CLUSTER, type Store } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { type NameServerHost, NameServerLink } from './nameServerLink.ts'
@@ -249,11 +249,6 @@ export class Registration {
   placementChanged(topic: string): Promise<void> {
     this.requests.placementChanges += 1
     return this.topicsChanged([topic])
-  }
-
-  /** Returns a topic's permissions as routes show them. */
-  permOf(topic: TopicSettings): number {
-    return this.requests.permOf(topic)
   }
 
   /**

@@ -184,10 +184,6 @@ export class BrokerStats {
     this.#evictedMs = this.#sampledMs
   }
 
-  get clusterName(): string {
-    return this.#cluster
-  }
-
   start(): void {
     this.#fitToMemory()
     this.#timers.push(

@@ -264,7 +264,7 @@ export class Placements {
     if (topic === undefined || kind === 'internal' || topics.isSystem(name)) return null
     const { brokerName } = config.settings
     const queues = keepsOrder(topic)
-      ? otherQueuesText([{ ...topic, brokerName, perm: registration.permOf(topic) }])
+      ? otherQueuesText([{ ...topic, brokerName, perm: registration.requests.permOf(topic) }])
       : undefined
     const type = topicTypeOf(topic)
     return JSON.stringify({

@@ -137,7 +137,7 @@ export class PullMode extends QueueProgress {
     const { consumers } = this.broker
     return this.#reports
       .pauses(group)
-      .filter(({ clientId }) => consumers.findClient(clientId) !== undefined)
+      .filter(({ clientId }) => consumers.clients.find(clientId) !== undefined)
   }
 
   #members(group: string): ClientInfo[] {

@@ -130,7 +130,7 @@ export abstract class QueueProgress implements GroupProgress {
   #orderlyOwner(queue: PopQueueRef): string | null {
     const { store, consumers } = this.broker
     const owner = store.tables.lockOwner(queue.group, queue, store.raft.timeMs())
-    return owner !== null && consumers.findClient(owner) !== undefined ? owner : null
+    return owner !== null && consumers.clients.find(owner) !== undefined ? owner : null
   }
 
   /** Returns whether an orderly consumer has pulled the message, and has finished all before it. */

@@ -35,7 +35,7 @@ export class Workers {
   holder(clientId: string, invisibleMs: number): LeaseHolder {
     const { consumers, platform } = this.#broker
     // Without a heartbeat here, a missing connection says nothing about the worker.
-    if (consumers.findClient(clientId) !== undefined) this.#missed.set(clientId, 0)
+    if (consumers.clients.find(clientId) !== undefined) this.#missed.set(clientId, 0)
     else this.#missed.delete(clientId)
     return { clientId, untilMs: platform.clock.monotonicMs() + invisibleMs, isOverdue: false }
   }
@@ -59,7 +59,7 @@ export class Workers {
     const { consumers, store } = this.#broker
     const gone = new Set<string>()
     for (const [clientId, missed] of this.#missed)
-      if (consumers.findClient(clientId) !== undefined) this.#missed.set(clientId, 0)
+      if (consumers.clients.find(clientId) !== undefined) this.#missed.set(clientId, 0)
       else if (missed < DISCONNECTED_CHECKS) this.#missed.set(clientId, missed + 1)
       else if (this.#missed.delete(clientId)) gone.add(clientId)
     const lost: PopCheckpoint[] = []

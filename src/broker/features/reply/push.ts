@@ -40,7 +40,7 @@ export async function pushReply(broker: Needs, clientId: string, push: Push): Pr
 }
 
 async function pushLocally(broker: Needs, clientId: string, push: Push): Promise<PushOutcome> {
-  const client = broker.producers.findClient(clientId)
+  const client = broker.producers.clients.find(clientId)
   if (client === undefined) return 'absent'
   const command = requestFromTexts(
     RequestCode.PUSH_REPLY_MESSAGE_TO_CLIENT,

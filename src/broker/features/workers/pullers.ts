@@ -12,7 +12,7 @@ export function isPulled(
   const nowMs = store.raft.timeMs()
   return [handoverName(group), group].some(name => {
     const owner = store.tables.lockOwner(name, queue, nowMs)
-    return owner !== null && consumers.findClient(owner) !== undefined
+    return owner !== null && consumers.clients.find(owner) !== undefined
   })
 }
 

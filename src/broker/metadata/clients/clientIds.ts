@@ -15,7 +15,7 @@ function ownerOf(
   clientId: string,
   { producers, consumers }: Pick<MetadataContext, 'producers' | 'consumers'>
 ): string | undefined {
-  return (producers.findClient(clientId) ?? consumers.findClient(clientId))?.user
+  return (producers.clients.find(clientId) ?? consumers.clients.find(clientId))?.user
 }
 
 /**

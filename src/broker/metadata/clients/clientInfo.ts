@@ -38,11 +38,6 @@ export function clientsOf(connection: Connection): ConnectionClients {
   return created
 }
 
-/** Returns the consumer groups that the connection's heartbeats have named. */
-export function consumerGroupsOf(connection: Connection): ReadonlySet<string> {
-  return clientsOf(connection).consumerGroups
-}
-
 /** Throws LimitReachedError if a limit keeps the client of this connection out of the group. */
 export function checkCapacity(
   group: string,
@@ -138,11 +133,12 @@ export class ClientIndex {
     if (registrations?.size === 0) this.#clients.delete(info.clientId)
   }
 
-  all(clientId: string): ClientInfo[] {
+  /** Returns the members of all groups that have this id. */
+all(clientId: string): ClientInfo[] {
     return [...(this.#clients.get(clientId) ?? [])]
   }
 
-  /** Returns the client's open connection with the newest heartbeat. */
+  /** Returns the client's open connection with the newest heartbeat, in any group. */
   find(clientId: string): ClientInfo | undefined {
     let newest: ClientInfo | undefined
     for (const client of this.#clients.get(clientId) ?? [])

@@ -118,7 +118,7 @@ export interface ConsumerLimits {
  */
 export class ConsumerTable {
   readonly #groups = new Map<string, ConsumerGroup>()
-  readonly #clients: ClientIndex
+  readonly clients: ClientIndex
   /** Groups by the owner of their first member. */
   readonly #usage = new QuotaUsage()
   readonly #groupLimit: FairLimit
@@ -132,7 +132,7 @@ export class ConsumerTable {
 
   constructor(clock: Clock, limits: ConsumerLimits, listener: GroupListener) {
     this.#clock = clock
-    this.#clients = new ClientIndex(limits.fair, 'memory of consumers')
+    this.clients = new ClientIndex(limits.fair, 'memory of consumers')
     this.#limits = limits
     this.#listener = listener
     this.#groupLimit = limits.fair.add({
@@ -171,16 +171,6 @@ export class ConsumerTable {
   onSubscription(listener: SubscriptionListener): () => void {
     this.#subscriptionListeners.add(listener)
     return () => void this.#subscriptionListeners.delete(listener)
-  }
-
-  /** Finds a member of any group. */
-  findClient(clientId: string): ClientInfo | undefined {
-    return this.#clients.find(clientId)
-  }
-
-  /** Returns the members of all groups that have this id. */
-  registrationsOf(clientId: string): ClientInfo[] {
-    return this.#clients.all(clientId)
   }
 
   /** Finds a member by group and client id. */
@@ -227,7 +217,7 @@ export class ConsumerTable {
       connection,
       group?.owner ?? ownerOf(client, connection)
     )
-    this.#clients.admit(group?.members, client, connection)
+    this.clients.admit(group?.members, client, connection)
     if (group === undefined) {
       const owner = ownerOf(client, connection)
       if (!this.#groupLimit.admits(owner))
@@ -247,7 +237,7 @@ export class ConsumerTable {
         characters: 0
       }
     }
-    const isNew = this.#clients.join(group.members, client, connection, this.#clock)
+    const isNew = this.clients.join(group.members, client, connection, this.#clock)
     clientsOf(connection).consumerGroups.add(group.name)
     if (!this.#groups.has(group.name)) {
       this.#groups.set(group.name, group)
@@ -383,7 +373,7 @@ export class ConsumerTable {
     group.members.delete(connection.id)
     for (const topic of group.subscribers.keys()) this.#setFilter(group, topic, member, null)
     this.#recount(group)
-    this.#clients.remove(member)
+    this.clients.remove(member)
     clientsOf(connection).consumerGroups.delete(groupName)
     if (group.members.size > 0) this.#listener(group, reason)
     else {
@@ -391,10 +381,6 @@ export class ConsumerTable {
       this.#usage.remove(group.owner)
       this.#count(group, 0)
     }
-  }
-
-  silentSince(beforeMs: number): ClientInfo[] {
-    return this.#clients.silentSince(beforeMs)
   }
 }
 

@@ -43,8 +43,8 @@ export class ClientHousekeeping {
   scan(): void {
     const nowMs = this.#clock.monotonicMs()
     for (const client of [
-      ...this.#producers.silentSince(nowMs - producerExpiryMs),
-      ...this.#consumers.silentSince(nowMs - this.#consumerExpiryMs())
+      ...this.#producers.clients.silentSince(nowMs - producerExpiryMs),
+      ...this.#consumers.clients.silentSince(nowMs - this.#consumerExpiryMs())
     ]) {
       if (client.connection.closed) continue
       const silentMs = Math.round(nowMs - client.lastHeartbeatMs)

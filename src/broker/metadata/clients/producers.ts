@@ -17,7 +17,7 @@ import {
  */
 export class ProducerTable {
   readonly #groups = new Map<string, Map<number, ClientInfo>>()
-  readonly #clients: ClientIndex
+  readonly clients: ClientIndex
   readonly #clock: Clock
   /** Owners of the groups' first members, and how many groups each has. */
   readonly #owners = new Map<string, string>()
@@ -33,7 +33,7 @@ export class ProducerTable {
     limits: { fair: FairLimits; groupsMax: () => number; membersMax: () => number }
   ) {
     this.#clock = clock
-    this.#clients = new ClientIndex(limits.fair, 'memory of producers')
+    this.clients = new ClientIndex(limits.fair, 'memory of producers')
     this.#groupLimit = limits.fair.add({
       name: 'maxGroups (producers)',
       memory: { unitBytes: 500, isForConsumers: true },
@@ -59,7 +59,7 @@ export class ProducerTable {
       members?.has(connection.id) !== true &&
       this.isAwaited(group) &&
       [...(members?.values() ?? [])].every(({ user }) => user !== client.user)
-    if (!isNeeded) this.#clients.admit(members, client, connection)
+    if (!isNeeded) this.clients.admit(members, client, connection)
     if (members === undefined) {
       const owner = ownerOf(client, connection)
       if (!this.#groupLimit.admits(owner) && !(isNeeded && this.#groupLimit.lacksMemory))
@@ -70,7 +70,7 @@ export class ProducerTable {
       this.#groups.set(group, members)
       this.#owners.set(group, this.#usage.add(owner))
     }
-    this.#clients.join(members, client, connection, this.#clock)
+    this.clients.join(members, client, connection, this.#clock)
     producerGroups.add(group)
   }
 
@@ -79,7 +79,7 @@ export class ProducerTable {
     const info = members?.get(connection.id)
     if (members === undefined || info === undefined) return
     members.delete(connection.id)
-    this.#clients.remove(info)
+    this.clients.remove(info)
     clientsOf(connection).producerGroups.delete(group)
     if (members.size > 0) return
     this.#groups.delete(group)
@@ -99,16 +99,5 @@ export class ProducerTable {
 
   groups(): string[] {
     return [...this.#groups.keys()]
-  }
-
-  /**
-   * Returns the client's connection with the newest heartbeat. Replies name a client but no group.
-   */
-  findClient(clientId: string): ClientInfo | undefined {
-    return this.#clients.find(clientId)
-  }
-
-  silentSince(beforeMs: number): ClientInfo[] {
-    return this.#clients.silentSince(beforeMs)
   }
 }

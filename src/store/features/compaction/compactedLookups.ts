@@ -13,18 +13,18 @@ import { LastMessages } from './lastMessages.ts'
 
 export class CompactedLookups extends Lookups {
   readonly lastMessages: LastMessages
-  readonly #host: LookupsHost
+  protected readonly host: LookupsHost
 
   constructor(host: LookupsHost) {
     super(host)
-    this.#host = host
+    this.host = host
     this.lastMessages = new LastMessages(host)
   }
 
   /** For a relocated message, returns the position of its copy. */
   override async unit(topic: string, queueId: number, offset: number): Promise<QueueUnit | null> {
     const unit = await super.unit(topic, queueId, offset)
-    const { compacted, trim } = this.#host.tables
+    const { compacted, trim } = this.host.tables
     if (!compacted.has(topic) || (unit?.physicalOffset ?? -1) >= trim.position) return unit
     const [last] = await this.lastMessages.relocated({ topic, queueId }, offset, offset + 1, 1)
     if (last === undefined) return unit
@@ -51,7 +51,7 @@ export class CompactedLookups extends Lookups {
     timestamp: number,
     boundary: 'lower' | 'upper' = 'lower'
   ): Promise<number> {
-    if (!this.#host.tables.compacted.has(topic))
+    if (!this.host.tables.compacted.has(topic))
       return await super.offsetByTime(topic, queueId, timestamp, boundary)
     if (boundary === 'upper')
       return Math.max(0, (await this.offsetByTime(topic, queueId, timestamp + 1)) - 1)
@@ -69,8 +69,8 @@ export class CompactedLookups extends Lookups {
     const result = await super.query(query)
     const { topic, key, maxMessages, beginTimestamp, endTimestamp } = query
     const { messages } = result
-    if (!this.#host.tables.compacted.has(topic)) return result
-    for (const queueId of this.#host.readable.queueIds(topic)) {
+    if (!this.host.tables.compacted.has(topic)) return result
+    for (const queueId of this.host.readable.queueIds(topic)) {
       const bytes = messages.reduce((sum, { length }) => sum + length, 0)
       if (messages.length >= maxMessages || bytes > QUERY_BYTES_MAX) break
       const last = await this.lastMessages.ofKey(topic, queueId, Buffer.from(key))
@@ -89,7 +89,7 @@ export class CompactedLookups extends Lookups {
    * Returns the offset below which a queue has only relocated messages; 0 unless it is compacted.
    */
   #relocatedEnd(topic: string, queueId: number): number {
-    const { tables, readable } = this.#host
+    const { tables, readable } = this.host
     return tables.compacted.has(topic) ? (readable.find(topic, queueId)?.minOffset ?? 0) : 0
   }
 

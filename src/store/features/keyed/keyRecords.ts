@@ -107,10 +107,6 @@ export class KeyRecords {
     return true
   }
 
-  *keys(): Generator<string> {
-    for (const [name] of this) yield name
-  }
-
   /** Returns all records with empty texts. */
   *withoutTexts(): Generator<KeyState> {
     for (let id = 0; id < this.#endId; id++) {

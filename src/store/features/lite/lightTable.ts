@@ -8,7 +8,7 @@
 
 import { BoundedMap } from '../../../platform/index.ts'
 import { isLightQueueAt, lightQueueOf } from '../../../protocol/index.ts'
-import type { KeyValueChange, KeyValueStore } from '../../database/keyValueStore.ts'
+import type { KeyValueStore } from '../../database/keyValueStore.ts'
 import { GapTable } from '../../epochs/offsetGaps.ts'
 import { LightQueues } from '../../metadata/optional.ts'
 import { UNIT_BYTES, type UnitSpan } from '../../queues/consumeQueue.ts'
@@ -68,7 +68,7 @@ export class LightTable extends LightQueues implements LightView {
   readonly #clients = new Map<string, LightClient>()
   /** Names of groups, which many queues share. */
   readonly #groups = new BoundedMap<string, string>(GROUP_NAMES_MAX)
-  readonly #checkpoint: LightCheckpoint
+  readonly checkpoint: LightCheckpoint
   readonly #recent = new BoundedMap<string, LightQueue>(RECENT_MAX)
   #takenOver: TakenOver[] = []
   /** Becomes `Applied.lightArrivals`. */
@@ -83,7 +83,7 @@ export class LightTable extends LightQueues implements LightView {
     super()
     this.#gaps = gaps
     this.#records = new LightRecords(secret)
-    this.#checkpoint = new LightCheckpoint(this.#records)
+    this.checkpoint = new LightCheckpoint(this.#records)
   }
 
   get count(): number {
@@ -108,11 +108,6 @@ export class LightTable extends LightQueues implements LightView {
 
   get queueUsage(): QuotaUsageView {
     return this.#records.usage
-  }
-
-  /** Queues that the next checkpoint writes. */
-  get changes(): number {
-    return this.#checkpoint.changes
   }
 
   override find(name: string): LightQueue | undefined {
@@ -193,8 +188,8 @@ export class LightTable extends LightQueues implements LightView {
     queue.maxOffset += 1
     queue.storedS = Math.floor(message.storeTimestamp / 1_000)
     // The journal does not record where a queue begins.
-    if (isFirst) this.#checkpoint.markDirty(queue)
-    else this.#checkpoint.appended(queue, message.physicalOffset, message.size, tags)
+    if (isFirst) this.checkpoint.markDirty(queue)
+    else this.checkpoint.appended(queue, message.physicalOffset, message.size, tags)
     return new LightArrival(queue, tags)
   }
 
@@ -210,7 +205,7 @@ export class LightTable extends LightQueues implements LightView {
     if (queue === undefined || reader === undefined || reader === null) return false
     reader.offset = offset
     if (offset < 0) this.#prune(queue)
-    this.#checkpoint.markDirty(queue)
+    this.checkpoint.markDirty(queue)
     return true
   }
 
@@ -252,7 +247,7 @@ export class LightTable extends LightQueues implements LightView {
       client.queues.add(queue)
       reader.clients = reader.clients.length === 0 ? client.singleton : [...reader.clients, client]
       this.subscriptionUsage.add(group)
-      this.#checkpoint.markDirty(queue)
+      this.checkpoint.markDirty(queue)
       any = true
     }
     if (client.queues.size > 0) this.#clients.set(key, client)
@@ -275,7 +270,7 @@ export class LightTable extends LightQueues implements LightView {
     this.subscriptionUsage.remove(client.group)
     if (client.queues.size === 0) this.#clients.delete(clientKey(client.group, client.id))
     if (prunes) this.#prune(queue)
-    this.#checkpoint.markDirty(queue)
+    this.checkpoint.markDirty(queue)
     return true
   }
 
@@ -293,7 +288,7 @@ export class LightTable extends LightQueues implements LightView {
       if (reader === null || reader.offset < 0) continue
       reader.offset = -1
       this.#prune(queue)
-      this.#checkpoint.markDirty(queue)
+      this.checkpoint.markDirty(queue)
     }
   }
 
@@ -316,8 +311,8 @@ export class LightTable extends LightQueues implements LightView {
     this.#gaps.remove(queue.name)
     for (let reader = queue.readers; reader !== null; reader = reader.next)
       for (const client of reader.clients) this.#unsubscribe(client, queue, false)
-    this.#checkpoint.deleteBlocks(queue, queue.maxOffset)
-    this.#checkpoint.deleteRecord(queue)
+    this.checkpoint.deleteBlocks(queue, queue.maxOffset)
+    this.checkpoint.deleteRecord(queue)
     if (queue.nextOffset <= end) queue.nextOffset = 0
     // The journal still has messages under the old number.
     queue.reset(++this.#records.lastNumber)
@@ -335,9 +330,9 @@ export class LightTable extends LightQueues implements LightView {
     const start = this.startPosition
     if (queue.first === NO_UNIT || units.position(queue.first) >= start) return
     while (queue.first !== NO_UNIT && units.position(queue.first) < start) queue.dropFirstUnit()
-    this.#checkpoint.deleteBlocks(queue, queue.memoryFrom)
+    this.checkpoint.deleteBlocks(queue, queue.memoryFrom)
     queue.minOffset = queue.memoryFrom
-    this.#checkpoint.markDirty(queue)
+    this.checkpoint.markDirty(queue)
   }
 
   /** Returns false if the unit is not in memory. */
@@ -368,25 +363,8 @@ export class LightTable extends LightQueues implements LightView {
     throw new Error(`light queue ${queue.name}: the state database lacks unit ${offset}`)
   }
 
-  /** See `LightCheckpoint`. */
-  capture(into: KeyValueChange[]): void {
-    this.#checkpoint.capture(into)
-  }
-
-  flushed(): void {
-    this.#checkpoint.flushed()
-  }
-
   load(key: Buffer, value: Buffer): void {
-    decodeLightQueue(this.#checkpoint.load(key, value), value, this.#subscriber, this.#internGroup)
-  }
-
-  loadJournal(key: Buffer, value: Buffer): void {
-    this.#checkpoint.loadJournal(key, value)
-  }
-
-  loaded(): void {
-    this.#checkpoint.loaded()
+    decodeLightQueue(this.checkpoint.load(key, value), value, this.#subscriber, this.#internGroup)
   }
 
   readonly #subscriber = (group: string, id: string): LightClient => {
@@ -417,7 +395,7 @@ export class LightTable extends LightQueues implements LightView {
     // begins; the next one must follow it.
     const hasPendingMessage = queue.nextOffset > queue.maxOffset
     if (!queue.isEmpty || hasPendingMessage) return
-    this.#checkpoint.deleteRecord(queue)
+    this.checkpoint.deleteRecord(queue)
     this.#records.remove(queue.record)
   }
 }

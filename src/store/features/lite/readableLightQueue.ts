@@ -9,6 +9,10 @@ type Units = Pick<LightTable, 'spanInMemory' | 'loadSpan'>
 /** A light message queue as reads see it. */
 export class ReadableLightQueue implements ReadableQueue {
   readonly queue: LightQueue
+  readonly queueId = 0
+  /** If the queue is recreated, it continues its offsets. */
+  readonly removed = false
+  readonly checkedFrom = 0
   readonly #table: Units
   readonly #state: KeyValueStore
 
@@ -22,25 +26,12 @@ export class ReadableLightQueue implements ReadableQueue {
     return this.queue.name
   }
 
-  get queueId(): number {
-    return 0
-  }
-
   get minOffset(): number {
     return this.queue.minOffset
   }
 
   get maxOffset(): number {
     return this.queue.maxOffset
-  }
-
-  /** If the queue is recreated, it continues its offsets. */
-  get removed(): boolean {
-    return false
-  }
-
-  get checkedFrom(): number {
-    return 0
   }
 
   spanInMemory(offset: number, into: UnitSpan): boolean {

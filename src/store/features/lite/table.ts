@@ -71,18 +71,18 @@ export const lightTable = {
       compared: consumerOffsetsOf
     },
     [LIGHT_JOURNAL_RECORD]: {
-      load: ({ light }, key, value) => light.loadJournal(key, value),
+      load: ({ light }, key, value) => light.checkpoint.loadJournal(key, value),
       isCumulative: true,
       compared: () => null
     },
     [LIGHT_BLOCK_RECORD]: { compared: () => null }
   },
-  unsaved: ({ light }) => light.changes,
+  unsaved: ({ light }) => light.checkpoint.changes,
   pressure: ({ light }) =>
-    light.changes < CHANGES_URGENT ? Pressure.none : Pressure.checkpointNow,
-  save: ({ light }, into) => light.capture(into),
-  saved: ({ light }) => light.flushed(),
-  loaded: ({ light }) => light.loaded(),
+    light.checkpoint.changes < CHANGES_URGENT ? Pressure.none : Pressure.checkpointNow,
+  save: ({ light }, into) => light.checkpoint.capture(into),
+  saved: ({ light }) => light.checkpoint.flushed(),
+  loaded: ({ light }) => light.checkpoint.loaded(),
   messageApplied: dispatch,
   changes: {
     /** Light message queues that received messages, one item per message. */

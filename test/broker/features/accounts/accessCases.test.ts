@@ -264,7 +264,7 @@ t.test('a client id belongs to its user at every member, while that is connected
     [2, 0, 0, 0]
   )
   await bank.remoting.close()
-  await until(() => leader.producers.findClient('id') === undefined)
+  await until(() => leader.producers.clients.find('id') === undefined)
   t.equal(await codeOf(shops[1]!.produce()), SUCCESS)
 })
 

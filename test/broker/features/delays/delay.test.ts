@@ -103,7 +103,7 @@ t.test('delays and retries', async t => {
   t.test('send-backs are counted as in RocketMQ: separately, not as puts', async t => {
     const sent = await client.send('BT', 'failing')
     const offset = parseOffsetMessageId(sent.extFields!['msgId']!)!.physicalOffset
-    const puts = broker.stats.find('BROKER_PUT_NUMS', broker.stats.clusterName)!
+    const puts = broker.stats.find('BROKER_PUT_NUMS', broker.config.settings.clusterName)!
     const waiting = broker.stats.find('TOPIC_PUT_NUMS', 'SCHEDULE_TOPIC_XXXX')?.value ?? 0
     const before = puts.value
     const back = async (delayLevel: number, owner: string): Promise<number> => {
