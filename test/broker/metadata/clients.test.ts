@@ -2,8 +2,8 @@
 import t from 'tap'
 import { FairLimits } from '../../../src/broker/core/limits/index.ts'
 import {
-  ClientHousekeeping,
   ConsumerTable,
+  closeSilentClients,
   ProducerTable,
   tagSubscription
 } from '../../../src/broker/metadata/clients/index.ts'
@@ -93,13 +93,8 @@ t.test('clients without heartbeats are closed, consumers after channelExpiredTim
   const producers = new ProducerTable(clock, limits)
   const consumers = new ConsumerTable(clock, limits, () => {})
   let timeoutMs = 120_000
-  const housekeeping = new ClientHousekeeping(
-    clock,
-    silentLogger,
-    producers,
-    consumers,
-    () => timeoutMs
-  )
+  const scan = (): void =>
+    closeSilentClients({ clock, logger: silentLogger }, { producers, consumers }, timeoutMs)
   const closed: string[] = []
   const connect = (id: number): Connection =>
     ({
@@ -121,13 +116,13 @@ t.test('clients without heartbeats are closed, consumers after channelExpiredTim
   const connection = connect(2)
   consumers.register(consumer, client, connection)
   clock.advance(90_000)
-  housekeeping.scan()
+  scan()
   t.strictSame(closed, [])
   timeoutMs = 60_000
-  housekeeping.scan()
+  scan()
   t.strictSame(closed.splice(0), ['2: no heartbeat for 90000 ms'], 'as soon as it is changed')
   consumers.register(consumer, client, connection)
   clock.advance(31_000)
-  housekeeping.scan()
+  scan()
   t.strictSame(closed, ['1: no heartbeat for 121000 ms'])
 })

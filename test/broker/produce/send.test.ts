@@ -240,7 +240,11 @@ t.test('sends', async t => {
 
   t.test('a busy broker names what it waits for', async t => {
     const remarkOf = (state: Partial<Store>): string | null =>
-      new SendResponses(broker.config, state as Store, broker, () => '').rejected('busy', 0).remark
+      new SendResponses({
+        config: broker.config,
+        store: state as Store,
+        storeHost: broker.storeHost
+      }).rejected('busy', 0).remark
     t.match(remarkOf({ isBehind: false, pendingBytes: 7 }), /broker busy.*: 7 bytes await/)
     t.match(remarkOf({ isBehind: true, pendingBytes: 7 }), /broker busy.*: the disk has not kept/)
   })

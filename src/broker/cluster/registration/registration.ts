@@ -1,11 +1,10 @@
 import { type Clock, type Logger, reasonOf, type Timer } from '../../../platform/index.ts'
 import { KVTable, RequestCode } from '../../../protocol/index.ts'
 import type { RemotingClient } from '../../../remoting/index.ts'
-import { CLUSTER, type Store } from '../../../store/index.ts'
-import type { LiveConfig } from '../../config/index.ts'
-import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import { CLUSTER } from '../../../store/index.ts'
 import { type NameServerHost, NameServerLink } from './nameServerLink.ts'
 import { nameConflictText } from './ownName.ts'
+import type { RequestsHost } from './requests.ts'
 import { RegistrationRequests } from './requests.ts'
 
 /** Changes within this time are registered together, ms. */
@@ -25,6 +24,14 @@ const CHECK_INTERVAL_MS = 1_000
 const REREGISTER_MS = 2_000
 const LOST_MS = 5_000
 
+interface RegistrationHost extends Omit<RequestsHost, 'uptimeMs'> {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly client: RemotingClient
+  /** Whether this node is a voter of its group. Others are in no route. */
+  isMember(): boolean
+}
+
 /**
  * Registers this broker with all name servers in parallel (RocketMQ `BrokerController`): at
  * startup, every 30 s, and immediately when its role changes. A new or changed topic is registered
@@ -35,11 +42,7 @@ const LOST_MS = 5_000
  */
 export class Registration {
   readonly requests: RegistrationRequests
-  readonly #clock: Clock
-  readonly #logger: Logger
-  readonly #config: LiveConfig
-  readonly #store: Store
-  readonly #term: () => LeaderTerm
+  readonly #broker: RegistrationHost
   readonly #isMember: () => boolean
   readonly #host: NameServerHost
   #nameServers: NameServerLink[]
@@ -61,25 +64,8 @@ export class Registration {
   /** See `NameServerHost.peersAt`. */
   peersAt: (nameServer: string) => readonly string[] = () => []
 
-  constructor(o: {
-    clock: Clock
-    logger: Logger
-    config: LiveConfig
-    store: Store
-    term: () => LeaderTerm
-    client: RemotingClient
-    /** `brokerIP1:port`. */
-    address: string
-    internalAddress?: string
-    brokerId: () => number
-    /** Whether this node is a voter of its group. Others are in no route. */
-    isMember: () => boolean
-  }) {
-    this.#clock = o.clock
-    this.#logger = o.logger
-    this.#config = o.config
-    this.#store = o.store
-    this.#term = o.term
+  constructor(o: RegistrationHost) {
+    this.#broker = o
     this.#isMember = () => this.#rejectedFor === null && !this.requests.cedes && o.isMember()
     const startedMs = o.clock.monotonicMs()
     const uptimeMs = (): number => Math.floor(o.clock.monotonicMs() - startedMs)
@@ -114,10 +100,9 @@ export class Registration {
 
   start(): void {
     this.#running = true
-    this.#timer = this.#clock.every(this.#config.settings.registerPeriodMs, () =>
-      this.registerNow()
-    )
-    this.#checkTimer = this.#clock.every(CHECK_INTERVAL_MS, () => {
+    const { clock, config } = this.#broker
+    this.#timer = clock.every(config.settings.registerPeriodMs, () => this.registerNow())
+    this.#checkTimer = clock.every(CHECK_INTERVAL_MS, () => {
       this.#checkListed()
       this.#checkLeader()
     })
@@ -131,7 +116,7 @@ export class Registration {
 
   /** Address of a broker outside this group that clients get for its name; null if none. */
   get conflictingAddress(): string | null {
-    const { members } = this.#store.raft.status()
+    const { members } = this.#broker.store.raft.status()
     const isOutsideGroup = (address: string | null): boolean =>
       address !== null && members.every(({ brokerAddress }) => brokerAddress !== address)
     return (
@@ -144,15 +129,15 @@ export class Registration {
   /** Addresses of brokers that have this broker's name or group, but another log. */
   get otherLogs(): string[] {
     const listed = this.#nameServers.flatMap(({ otherLog }) => otherLog ?? [])
-    return [...new Set([...this.#store.raft.status().strangers, ...listed])]
+    return [...new Set([...this.#broker.store.raft.status().strangers, ...listed])]
   }
 
   #nameConflict(address: string, isRejected: boolean): void {
-    if (!isRejected) this.replaced = { address, atMs: this.#clock.monotonicMs() }
+    if (!isRejected) this.replaced = { address, atMs: this.#broker.clock.monotonicMs() }
     if (!isRejected || this.#rejectedFor !== null) return
     this.#rejectedFor = address
-    this.#logger.error(
-      `LMQ3014: Name servers reject this broker: ${nameConflictText(this.#config.settings, address)}`
+    this.#broker.logger.error(
+      `LMQ3014: Name servers reject this broker: ${nameConflictText(this.#broker.config.settings, address)}`
     )
     this.registerNow()
   }
@@ -171,14 +156,16 @@ export class Registration {
    * so that it does not transfer the leadership needlessly.
    */
   #checkListed(): void {
-    const { raft } = this.#store
+    const { raft } = this.#broker.store
     const isLeaderUnlisted = raft.leaderUnfit
     if ((isLeaderUnlisted || this.requests.isReadFollower) && this.#isMember())
       for (const nameServer of this.#nameServers)
         if (nameServer.lists(REREGISTER_MS) === false) nameServer.register()
     const freshMs = isLeaderUnlisted ? LOST_MS : Number.POSITIVE_INFINITY
     const listed = this.#nameServers.map(nameServer => nameServer.lists(freshMs))
-    this.#store.setListed(listed.includes(true) ? true : listed.includes(null) ? null : false)
+    this.#broker.store.setListed(
+      listed.includes(true) ? true : listed.includes(null) ? null : false
+    )
   }
 
   /** Registers after a change of leader or topics: the responses show who missed it (R-E17). */
@@ -198,7 +185,7 @@ export class Registration {
    */
   nameServersChanged(): void {
     const before = this.#nameServers
-    this.#nameServers = this.#config.settings.nameServers.map(
+    this.#nameServers = this.#broker.config.settings.nameServers.map(
       address =>
         before.find(known => known.address === address) ?? new NameServerLink(address, this.#host)
     )
@@ -228,7 +215,7 @@ export class Registration {
   tableChanged(): void {
     if (!this.#running || this.requests.leaderTerm === null) return
     const tableMs = this.requests.tableBytes / TABLE_BYTES_PER_MS
-    this.#debounce ??= this.#clock.after(Math.max(DEBOUNCE_MS, tableMs), () => {
+    this.#debounce ??= this.#broker.clock.after(Math.max(DEBOUNCE_MS, tableMs), () => {
       this.#debounce = null
       this.registerNow()
     })
@@ -289,24 +276,24 @@ export class Registration {
 
   /** Marks the topics that the response lists as ordered. As in 5.3, the mark is never removed. */
   #orderTopics(body: Buffer): void {
-    const term = this.#term()
+    const term = this.#broker.term()
     if (!term.isActive) return
     let names: string[]
     try {
       names = [...KVTable.decode(body).table.keys()]
     } catch (error) {
-      this.#logger.warn('LMQ3015: A name server returned an invalid order configuration', {
+      this.#broker.logger.warn('LMQ3015: A name server returned an invalid order configuration', {
         reason: reasonOf(error)
       })
       return
     }
     for (const name of names) {
-      const topic = this.#store.tables.topics.get(name)
+      const topic = this.#broker.store.tables.topics.get(name)
       if (topic === undefined || topic.order) continue
       term
         .execute({ type: 'putTopic', topic: { ...topic, order: true } }, CLUSTER)
         .catch((error: unknown) =>
-          this.#logger.warn('LMQ3016: Failed to mark a topic as ordered', {
+          this.#broker.logger.warn('LMQ3016: Failed to mark a topic as ordered', {
             topic: name,
             reason: reasonOf(error)
           })

@@ -61,20 +61,26 @@ export interface CachedTable {
   readonly id: string
 }
 
+export interface RequestsHost {
+  readonly config: LiveConfig
+  readonly store: Store
+  /** `brokerIP1:port`. */
+  readonly address: string
+  readonly internalAddress?: string
+  term(): LeaderTerm
+  brokerId(): number
+  uptimeMs?(): number
+}
+
 /** Builds the requests that register this broker and its topics with a name server. */
 export class RegistrationRequests {
-  readonly #config: LiveConfig
-  readonly #store: Store
-  readonly #term: () => LeaderTerm
+  readonly #host: RequestsHost
   /** The advertised address; see `Registration.addressChanged`. */
   address: string
-  readonly #internalAddress: string | undefined
-  readonly #brokerId: () => number
   readonly #texts = new WeakMap<
     TopicSettings,
     { perm: number; others: string | undefined; text: string }
   >()
-  readonly #uptimeMs: (() => number) | undefined
   /** See `Registration.advertiseLeaderAddress`. */
   advertisesLeaderAddress: boolean = true
   /** Returns whether this log must still yield to a live group of its name. */
@@ -90,32 +96,19 @@ export class RegistrationRequests {
   #lastTable: Table | null = null
   #increments = 0
 
-  constructor(o: {
-    config: LiveConfig
-    store: Store
-    term: () => LeaderTerm
-    address: string
-    internalAddress?: string
-    brokerId: () => number
-    uptimeMs?: () => number
-  }) {
-    this.#uptimeMs = o.uptimeMs
-    this.#config = o.config
-    this.#store = o.store
-    this.#term = o.term
-    this.address = o.address
-    this.#internalAddress = o.internalAddress
-    this.#brokerId = o.brokerId
+  constructor(host: RequestsHost) {
+    this.#host = host
+    this.address = host.address
   }
 
   /** The term in which this broker leads; null if it follows. */
   get leaderTerm(): number | null {
-    return this.#brokerId() === LEADER_ID ? this.#store.raft.status().term : null
+    return this.#host.brokerId() === LEADER_ID ? this.#host.store.raft.status().term : null
   }
 
   /** Whether this follower announces a short heartbeat timeout, and must register more often. */
   get isReadFollower(): boolean {
-    return this.#config.values.slaveReadEnable && this.#brokerId() !== LEADER_ID
+    return this.#host.config.values.slaveReadEnable && this.#host.brokerId() !== LEADER_ID
   }
 
   /** Size of the last table, bytes. */
@@ -125,8 +118,8 @@ export class RegistrationRequests {
 
   /** Returns a registration with all topics. A follower's has none, as name servers ignore them. */
   table(peers: readonly string[] = [], cached: CachedTable | null = null): TableRequest {
-    const brokerId = this.#brokerId()
-    const { term, members } = this.#store.raft.status()
+    const brokerId = this.#host.brokerId()
+    const { term, members } = this.#host.store.raft.status()
     if (brokerId !== LEADER_ID) {
       const body = encodeRegistration({ counter: 0, timestamp: 0, stateVersion: term }, [])
       const quorum = Math.floor(members.filter(({ role }) => role === 'voter').length / 2) + 1
@@ -141,7 +134,7 @@ export class RegistrationRequests {
     const claimed = this.isProvisional() ? 1 : term
     const { body, compressed, topics } = this.#table(this.cedes ? 0 : claimed)
     const fields = {
-      peers: [this.#config.settings.brokerName, ...peers].join(';'),
+      peers: [this.#host.config.settings.brokerName, ...peers].join(';'),
       ...(cached?.body === body ? { tableId: cached.id } : {})
     }
     return { command: this.#register(brokerId, body, compressed, fields), brokerId, term, topics }
@@ -149,7 +142,7 @@ export class RegistrationRequests {
 
   /** The leader for which this broker can speak; null unless it is a voter that follows one. */
   get knownLeader(): KnownLeader | null {
-    const { term, role, membership, leaderId, members } = this.#store.raft.status()
+    const { term, role, membership, leaderId, members } = this.#host.store.raft.status()
     const leader = members.find(({ id }) => id === leaderId)
     if (role !== 'follower' || membership !== 'voter' || this.isProvisional()) return null
     if (leader?.connected !== true || leader.brokerAddress === '') return null
@@ -165,7 +158,7 @@ export class RegistrationRequests {
   /** Returns the leader's registration, with the topics as this follower has them. */
   relayed({ term, brokerAddr, haServerAddr }: KnownLeader): RemotingCommand {
     const { body, compressed } = this.#table(term)
-    const peers = otherGroups({ store: this.#store, config: this.#config }).join(';')
+    const peers = otherGroups(this.#host).join(';')
     const fields = { brokerAddr, haServerAddr, relayed: true, peers } as const
     return this.#register(LEADER_ID, body, compressed, fields)
   }
@@ -174,7 +167,7 @@ export class RegistrationRequests {
    * Returns whether `topics` cannot register these: only a table has the mappings of static topics.
    */
   needTable(names: Iterable<string>): boolean {
-    const { topics } = this.#store.tables
+    const { topics } = this.#host.store.tables
     for (const name of names) if (topics.get(name)?.mapping !== undefined) return true
     return false
   }
@@ -189,10 +182,10 @@ export class RegistrationRequests {
    */
   topics(names: readonly string[], version: number): RemotingCommand[] {
     const topics = names
-      .map(name => this.#store.tables.topics.get(name))
+      .map(name => this.#host.store.tables.topics.get(name))
       .filter(topic => topic !== undefined)
       .filter(fitsRoute)
-    if (topics.length === 0 || isJoining(this.#store)) return []
+    if (topics.length === 0 || isJoining(this.#host.store)) return []
     if (version >= Version.V5_0_0) return topics.map(topic => this.#registerTopic(topic))
     this.#increments += 1
     // 4.9 ignores a table with the version of the last one. No table has a negative counter, so
@@ -203,14 +196,12 @@ export class RegistrationRequests {
   }
 
   unregister(): RemotingCommand {
-    return signed(
-      requestOf(RequestCode.UNREGISTER_BROKER, this.#identity(this.#brokerId())),
-      this.#config.settings.innerCredentials
-    )
+    const fields = this.#identity(this.#host.brokerId())
+    return this.#signed(requestOf(RequestCode.UNREGISTER_BROKER, fields))
   }
 
   #identity(brokerId: number): FieldsOf<typeof RequestCode.UNREGISTER_BROKER> {
-    const { brokerName, clusterName } = this.#config.settings
+    const { brokerName, clusterName } = this.#host.config.settings
     return { brokerName, brokerAddr: this.address, clusterName, brokerId }
   }
 
@@ -220,62 +211,58 @@ export class RegistrationRequests {
     compressed: boolean,
     fields?: Partial<FieldsOf<typeof RequestCode.REGISTER_BROKER>>
   ): RemotingCommand {
-    const { peers, selfId, leaderAddress, part } = this.#config.settings
+    const { config, internalAddress } = this.#host
+    const { peers, selfId, leaderAddress, part } = config.settings
     const self = peers.find(({ id }) => id === selfId)!
     const header = {
       ...this.#identity(brokerId),
       // RocketMQ's name servers do not read these fields.
       ...this.#logFields(),
       ...(leaderAddress === null || !this.advertisesLeaderAddress ? {} : { leaderAddress }),
-      ...(this.#internalAddress !== this.address && { internalAddr: this.#internalAddress }),
+      ...(internalAddress !== this.address && { internalAddr: internalAddress }),
       ...(part === 'slave' ? { slave: true } : {}),
       haServerAddr: `${self.host}:${self.port}`,
       compressed,
       bodyCrc32: crc32(body) & 0x7fffffff,
       topicChanges: this.#topicChanges,
-      uptimeMs: this.#uptimeMs?.(),
+      uptimeMs: this.#host.uptimeMs?.(),
       ...fields
     }
     // A name server that ignores `tableId` rejects the checksum of the missing body.
     const sent = fields?.tableId === undefined ? body : Buffer.alloc(0)
-    return signed(
-      requestOf(RequestCode.REGISTER_BROKER, header, sent),
-      this.#config.settings.innerCredentials
-    )
+    return this.#signed(requestOf(RequestCode.REGISTER_BROKER, header, sent))
   }
 
   /** Lets name servers distinguish an empty broker from the one whose name it uses. */
   #logFields(): { logId?: string; empty?: string } {
-    const { logId } = this.#store.raft.status()
+    const { logId } = this.#host.store.raft.status()
     if (logId === '') return {}
-    const { values, settings } = this.#config
-    if (this.#store.runtime().queueCount > 0 || settings.part === 'slave') return { logId }
+    const { values, settings } = this.#host.config
+    if (this.#host.store.runtime().queueCount > 0 || settings.part === 'slave') return { logId }
     const isReplica = values.enableControllerMode && settings.part === 'master'
     return { logId, empty: isReplica ? 'replica' : 'new' }
   }
 
   #registerTopic(topic: TopicSettings): RemotingCommand {
     const { topicName, readQueueNums, writeQueueNums, topicSysFlag } = topic
-    const { brokerName } = this.#config.settings
+    const { brokerName } = this.#host.config.settings
     const perm = this.permOf(topic)
     const queues = { brokerName, perm, readQueueNums, writeQueueNums, topicSysFlag }
     const body = TopicRouteData.encode(TopicRouteData.of({ queueDatas: [queues] }))
     const topicChanges = this.#topicChanges
     const otherQueues = this.otherQueuesOf(topic)
-    return signed(
-      requestOf(
-        RequestCode.REGISTER_TOPIC_IN_NAMESRV,
-        { topic: topicName, topicChanges, otherQueues, repeats: repeatsOf(topic) },
-        body
-      ),
-      this.#config.settings.innerCredentials
-    )
+    const fields = { topic: topicName, topicChanges, otherQueues, repeats: repeatsOf(topic) }
+    return this.#signed(requestOf(RequestCode.REGISTER_TOPIC_IN_NAMESRV, fields, body))
+  }
+
+  #signed(request: RemotingCommand): RemotingCommand {
+    return signed(request, this.#host.config.settings.innerCredentials)
   }
 
   /** Returns the table of all topics. It is cached, because it can be megabytes in size. */
   #table(term: number): Table {
-    const { topics, topicsVersion } = this.#store.tables
-    const { version } = this.#config
+    const { topics, topicsVersion } = this.#host.store.tables
+    const { version } = this.#host.config
     const dataVersion = {
       // A changed permission changes the table that is sent, not the one in the log.
       counter: this.#topicChanges + version.counter + this.placementChanges,
@@ -285,7 +272,7 @@ export class RegistrationRequests {
     const key = `${Object.values(dataVersion).join(' ')} ${this.#permission} ${this.oldNameServers.size}`
     if (this.#lastTable?.key === key) return this.#lastTable
     // No client is routed to a group that lacks the users and quotas of its cluster.
-    const named = isJoining(this.#store) ? [] : [...topics.values()].filter(fitsRoute)
+    const named = isJoining(this.#host.store) ? [] : [...topics.values()].filter(fitsRoute)
     const mappings = this.#mappings(named)
     const plain = encodeRegistration(
       dataVersion,
@@ -301,7 +288,7 @@ export class RegistrationRequests {
 
   /** Returns the logical queues that this group leads, as routes name them. */
   #mappings(topics: readonly TopicSettings[]): Map<string, TopicQueueMappingInfo> {
-    const { brokerName } = this.#config.settings
+    const { brokerName } = this.#host.config.settings
     const mappings = new Map<string, TopicQueueMappingInfo>()
     for (const { topicName, mapping } of topics)
       if (mapping !== undefined)
@@ -337,18 +324,18 @@ export class RegistrationRequests {
 
   /** Grows with each change of a topic, and of the group's record, which can mask them all. */
   get #topicChanges(): number {
-    if (isJoining(this.#store)) return 0
-    return this.#store.tables.topicsVersion.counter + (this.#record?.version ?? 0)
+    if (isJoining(this.#host.store)) return 0
+    return this.#host.store.tables.topicsVersion.counter + (this.#record?.version ?? 0)
   }
 
   get #record(): GroupRecord | undefined {
-    return STORED_GROUPS.get(this.#store.tables, this.#config.settings.brokerName)
+    return STORED_GROUPS.get(this.#host.store.tables, this.#host.config.settings.brokerName)
   }
 
   /** Returns `brokerPermission`. Topics of a slave that acts as master can be read only. */
   get #permission(): number {
-    const { permission } = this.#config.settings
-    const isActing = this.#brokerId() === LEADER_ID && !this.#term().isActive
+    const { permission } = this.#host.config.settings
+    const isActing = this.#host.brokerId() === LEADER_ID && !this.#host.term().isActive
     return isActing ? permission & TopicPerm.read : permission
   }
 

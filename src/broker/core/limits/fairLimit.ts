@@ -55,16 +55,22 @@ export interface Accounting {
 
 const NO_ACCOUNTS: Accounting = { isOn: () => false, owners: () => null }
 
+/** What all limits of a broker share. */
+interface LimitsHost {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly accounting: Accounting
+  readonly memory: StateMemory | null
+}
+
 /**
  * A quota that is shared fairly: no owner may use more than remains free. A single owner gets half
  * of it, two get a third each, and capacity always remains for another one.
  */
 export class FairLimit implements Claimant {
   readonly #options: FairLimitOptions
-  readonly #clock: Clock
+  readonly #host: LimitsHost
   readonly #throttle: LogThrottle
-  readonly #logger: Logger
-  readonly #accounting: Accounting
   readonly #memory: StateMemory | null
   /** Units that are admitted, but not in the usage yet. */
   #reserved = 0
@@ -74,20 +80,12 @@ export class FairLimit implements Claimant {
   /** Rejections since the start. */
   rejections = 0
 
-  constructor(
-    options: FairLimitOptions,
-    clock: Clock,
-    logger: Logger,
-    accounting: Accounting,
-    memory: StateMemory | null
-  ) {
-    this.#memory = options.memory === undefined ? null : memory
+  constructor(options: FairLimitOptions, host: LimitsHost) {
+    this.#memory = options.memory === undefined ? null : host.memory
     if (options.memory?.isInValues !== true) this.#memory?.track(() => this.bytes)
-    this.#accounting = accounting
     this.#options = options
-    this.#clock = clock
-    this.#throttle = new LogThrottle(clock, LOG_INTERVAL_MS)
-    this.#logger = logger
+    this.#host = host
+    this.#throttle = new LogThrottle(host.clock, LOG_INTERVAL_MS)
   }
 
   get name(): string {
@@ -96,7 +94,7 @@ export class FairLimit implements Claimant {
 
   get ownedBy(): string {
     const { ownedBy } = this.#options
-    return ownedBy === 'client' && this.#accounting.isOn() ? 'account' : ownedBy
+    return ownedBy === 'client' && this.#host.accounting.isOn() ? 'account' : ownedBy
   }
 
   get usage(): QuotaUsageView {
@@ -129,7 +127,7 @@ export class FairLimit implements Claimant {
   }
 
   get hasAccounts(): boolean {
-    return this.#accounting.isOn()
+    return this.#host.accounting.isOn()
   }
 
   /** Returns the owner's part of `bytes`. */
@@ -168,7 +166,7 @@ export class FairLimit implements Claimant {
   /** Describes the last rejection at `max` if it is recent and would recur; otherwise null. */
   get problem(): string | null {
     const { owner, count, times, atMs } = this.#last
-    const isOver = this.#clock.monotonicMs() - atMs > LOG_INTERVAL_MS
+    const isOver = this.#host.clock.monotonicMs() - atMs > LOG_INTERVAL_MS
     if (isOver || this.#isBelowMax(owner, count, times)) return null
     return `${this.name} (${this.#figures()})`
   }
@@ -195,7 +193,7 @@ export class FairLimit implements Claimant {
     if (isBelowMax && this.#memory?.admits(this, owner, count * this.#unitBytes, times) !== false)
       return true
     this.#lacksMemory = isBelowMax
-    this.#last = { owner, count, times, atMs: this.#clock.monotonicMs() }
+    this.#last = { owner, count, times, atMs: this.#host.clock.monotonicMs() }
     this.rejections += 1
     this.#logRejection(owner)
     return false
@@ -220,7 +218,7 @@ export class FairLimit implements Claimant {
   }
 
   get #isShared(): boolean {
-    return this.#options.isOnlyForAccounts !== true || this.#accounting.isOn()
+    return this.#options.isOnlyForAccounts !== true || this.#host.accounting.isOn()
   }
 
   /** Returns the usage of the owner; for a topic or group, that of all those of its account. */
@@ -228,7 +226,7 @@ export class FairLimit implements Claimant {
     const { usage } = this
     const { ownedBy } = this.#options
     const isOwned = ownedBy === 'topic' || ownedBy === 'group'
-    const owners = isOwned ? this.#accounting.owners(`${ownedBy}s`) : null
+    const owners = isOwned ? this.#host.accounting.owners(`${ownedBy}s`) : null
     const account = owners?.of(owner)
     if (owners === null || account === undefined) return usage.of(owner)
     let sum = 0
@@ -240,7 +238,7 @@ export class FairLimit implements Claimant {
     if (!this.#throttle.isDue()) return
     const { name, max, usage, ownedBy } = this
     const largest = usage.largest()
-    this.#logger.warn(
+    this.#host.logger.warn(
       'LMQ3051: Limit reached: reduce the usage of its largest owner, or raise the limit',
       {
         limit: name,
@@ -259,10 +257,7 @@ export class FairLimit implements Claimant {
 /** The shared limits of a broker, for its metrics. */
 export class FairLimits {
   readonly all: FairLimit[] = []
-  readonly #memory: StateMemory | null
-  readonly #clock: Clock
-  readonly #logger: Logger
-  readonly #accounting: Accounting
+  readonly #host: LimitsHost
 
   constructor(
     clock: Clock,
@@ -270,14 +265,11 @@ export class FairLimits {
     accounting = NO_ACCOUNTS,
     memory: StateMemory | null = null
   ) {
-    this.#memory = memory
-    this.#accounting = accounting
-    this.#clock = clock
-    this.#logger = logger
+    this.#host = { clock, logger, accounting, memory }
   }
 
   add(options: FairLimitOptions): FairLimit {
-    const limit = new FairLimit(options, this.#clock, this.#logger, this.#accounting, this.#memory)
+    const limit = new FairLimit(options, this.#host)
     this.all.push(limit)
     return limit
   }

@@ -51,56 +51,26 @@ const PER_QUEUE_STATS: readonly string[] = [
 ]
 
 /** Counters for messages stored in one queue, looked up once. */
-class PutStats {
+interface PutStats {
   readonly topicNums: StatItem
   readonly topicSize: StatItem
   readonly queueNums: StatItem
   readonly queueSize: StatItem
   /** Sizes of the topic's messages; null without metrics. */
   readonly sizes: Histogram | null
-
-  constructor(
-    topicNums: StatItem,
-    topicSize: StatItem,
-    queueNums: StatItem,
-    queueSize: StatItem,
-    sizes: Histogram | null
-  ) {
-    this.sizes = sizes
-    this.topicNums = topicNums
-    this.topicSize = topicSize
-    this.queueNums = queueNums
-    this.queueSize = queueSize
-  }
 }
 
 /** Counters for one group's reads of one queue. */
-class GetStats {
+interface GetStats {
   readonly groupNums: StatItem
   readonly groupSize: StatItem
   readonly queueNums: StatItem
   readonly queueSize: StatItem
   readonly latency: StatItem
-  /** Age of the last message read, ms. */
-  fallMs = 0
   /**
    * Offset after the last message read; -1 if none was read, or the group's offset was reset since.
    */
-  nextOffset = -1
-
-  constructor(items: {
-    groupNums: StatItem
-    groupSize: StatItem
-    queueNums: StatItem
-    queueSize: StatItem
-    latency: StatItem
-  }) {
-    this.groupNums = items.groupNums
-    this.groupSize = items.groupSize
-    this.queueNums = items.queueNums
-    this.queueSize = items.queueSize
-    this.latency = items.latency
-  }
+  nextOffset: number
 }
 
 const DAY_CHECK_MS = 60_000
@@ -286,13 +256,13 @@ export class BrokerStats {
     }
     let stats = queues[queueId]
     if (stats === undefined) {
-      stats = new PutStats(
-        this.item(StatName.TOPIC_PUT_NUMS, topic),
-        this.item(StatName.TOPIC_PUT_SIZE, topic),
-        this.item(StatName.QUEUE_PUT_NUMS, `${topic}@${queueId}`),
-        this.item(StatName.QUEUE_PUT_SIZE, `${topic}@${queueId}`),
-        this.#sizesOf(topic)
-      )
+      stats = {
+        topicNums: this.item(StatName.TOPIC_PUT_NUMS, topic),
+        topicSize: this.item(StatName.TOPIC_PUT_SIZE, topic),
+        queueNums: this.item(StatName.QUEUE_PUT_NUMS, `${topic}@${queueId}`),
+        queueSize: this.item(StatName.QUEUE_PUT_SIZE, `${topic}@${queueId}`),
+        sizes: this.#sizesOf(topic)
+      }
       queues[queueId] = stats
     }
     stats.topicNums.add(messages, 1)
@@ -336,8 +306,8 @@ export class BrokerStats {
     stats.queueSize.add(result.bytes, 1)
     stats.latency.add(result.tookMs, 1)
     if (result.nextOffset !== undefined) stats.nextOffset = result.nextOffset
-    stats.fallMs = Math.max(0, this.#storeClock.wallMs() - result.lastStoreMs)
-    this.deliveryLatency.add(stats.fallMs, result.messages)
+    const ageMs = Math.max(0, this.#storeClock.wallMs() - result.lastStoreMs)
+    this.deliveryLatency.add(ageMs, result.messages)
     this.#brokerGet.add(result.messages, 1)
     this.getTotal += result.messages
     if (result.tookMs > this.getTookMaxMs) this.getTookMaxMs = result.tookMs
@@ -381,16 +351,16 @@ export class BrokerStats {
     }
     let stats = queues[queueId]
     if (stats === undefined) {
-      stats = new GetStats({
+      const key = `${topic}@${queueId}@${group}`
+      stats = {
         groupNums: this.item(StatName.GROUP_GET_NUMS, `${topic}@${group}`),
         groupSize: this.item(StatName.GROUP_GET_SIZE, `${topic}@${group}`),
-        queueNums: this.item(StatName.QUEUE_GET_NUMS, `${topic}@${queueId}@${group}`),
-        queueSize: this.item(StatName.QUEUE_GET_SIZE, `${topic}@${queueId}@${group}`),
-        latency: this.item(StatName.GROUP_GET_LATENCY, `${queueId}@${topic}@${group}`)
-      })
+        queueNums: this.item(StatName.QUEUE_GET_NUMS, key),
+        queueSize: this.item(StatName.QUEUE_GET_SIZE, key),
+        latency: this.item(StatName.GROUP_GET_LATENCY, `${queueId}@${topic}@${group}`),
+        nextOffset: nextOffset ?? this.#pulled.get(key) ?? -1
+      }
       queues[queueId] = stats
-      const key = `${topic}@${queueId}@${group}`
-      stats.nextOffset = nextOffset ?? this.#pulled.get(key) ?? -1
       if (topics.has(topic)) this.#pulled.delete(key)
       else this.#pulled.set(key, stats.nextOffset)
     }
@@ -474,7 +444,7 @@ function evictIdleQueues(topics: Map<string, (PutStats | GetStats)[]>): void {
   for (const [topic, queues] of topics) {
     queues.forEach((stats, queueId) => {
       // A queue beyond the limit has no item of its own, and must not keep an evicted total.
-      const total = stats instanceof PutStats ? stats.topicNums : stats.groupNums
+      const total = 'topicNums' in stats ? stats.topicNums : stats.groupNums
       if (stats.queueNums.isIdle || total.isIdle) delete queues[queueId]
     })
     if (Object.keys(queues).length === 0) topics.delete(topic)

@@ -1,8 +1,7 @@
-import type { Clock, Timer } from '../../../platform/index.ts'
+import type { Timer } from '../../../platform/index.ts'
 import { RequestCode, requestOf } from '../../../protocol/index.ts'
-import type { LiveConfig } from '../../config/index.ts'
-import type { GroupService } from '../groups/index.ts'
-import type { ConsumerGroup, ConsumerTable } from './consumers.ts'
+import type { MetadataContext } from '../context.ts'
+import type { ConsumerGroup } from './consumers.ts'
 
 /**
  * Window in which changes of a group are combined into one notification, in ms. Otherwise thousands
@@ -10,37 +9,34 @@ import type { ConsumerGroup, ConsumerTable } from './consumers.ts'
  */
 const debounceMs = 50
 
+type Needs = Pick<MetadataContext, 'platform' | 'config' | 'groups' | 'consumers'>
+
 /**
  * Sends NOTIFY_CONSUMER_IDS_CHANGED (40) to all members of a changed group, including the new one.
  */
 export class ChangeNotifier {
-  readonly #clock: Clock
-  readonly #config: LiveConfig
-  readonly #groups: GroupService
+  readonly #broker: Needs
   readonly #changed = new Set<string>()
   #timer: Timer | null = null
   #leaderId: string | null = null
 
-  constructor(clock: Clock, config: LiveConfig, groups: GroupService) {
-    this.#clock = clock
-    this.#config = config
-    this.#groups = groups
+  constructor(broker: Needs) {
+    this.#broker = broker
   }
 
   /** Records the change. The notification follows within 50 ms. */
   changed(
     group: ConsumerGroup,
-    reason: 'register' | 'unregister' | 'closed' | 'leaderMoved',
-    consumers: () => ConsumerTable
+    reason: 'register' | 'unregister' | 'closed' | 'leaderMoved'
   ): void {
-    if (!this.#config.values.notifyConsumerIdsChangedEnable) return
+    if (!this.#broker.config.values.notifyConsumerIdsChangedEnable) return
     if (reason !== 'closed') {
-      if (this.#groups.find(group.name)?.notifyConsumerIdsChangedEnable === false) return
+      if (this.#broker.groups.find(group.name)?.notifyConsumerIdsChangedEnable === false) return
       // Each member of a broadcasting group reads all queues anyway (as in RocketMQ 5.3).
       if (group.messageModel === 'BROADCASTING') return
     }
     this.#changed.add(group.name)
-    this.#timer ??= this.#clock.after(debounceMs, () => this.#send(consumers()))
+    this.#timer ??= this.#broker.platform.clock.after(debounceMs, () => this.#send())
   }
 
   /**
@@ -55,23 +51,23 @@ export class ChangeNotifier {
    * RocketMQ's client writes every 5 s, one request per queue, the RST hits a write: the client
    * then does not fail its pulls, and waits for 30 s.
    */
-  onLeaderChanged(leaderId: string | null, consumers: ConsumerTable): void {
+  onLeaderChanged(leaderId: string | null): void {
     const before = this.#leaderId
     if (leaderId === before) return
     this.#leaderId = leaderId
-    const { leaderAddress, selfId } = this.#config.settings
+    const { leaderAddress, selfId } = this.#broker.config.settings
     const hasLostLeader = before !== null && before !== selfId
     if (leaderAddress === null ? !hasLostLeader : leaderId === null) return
-    for (const group of consumers.groups()) this.changed(group, 'leaderMoved', () => consumers)
+    for (const group of this.#broker.consumers.groups()) this.changed(group, 'leaderMoved')
     // An election may take less than the debounce window.
     this.#timer?.cancel()
-    this.#send(consumers)
+    this.#send()
   }
 
-  #send(consumers: ConsumerTable): void {
+  #send(): void {
     this.#timer = null
     for (const name of this.#changed) {
-      for (const member of consumers.find(name)?.members.values() ?? [])
+      for (const member of this.#broker.consumers.find(name)?.members.values() ?? [])
         member.connection.oneway(
           requestOf(RequestCode.NOTIFY_CONSUMER_IDS_CHANGED, { consumerGroup: name })
         )

@@ -1,10 +1,13 @@
-import { BoundedMap, type Clock, type Logger } from '../../../platform/index.ts'
-import type { ConsumerOffset, Store } from '../../../store/index.ts'
+import { BoundedMap } from '../../../platform/index.ts'
+import type { ConsumerOffset } from '../../../store/index.ts'
+import type { CoreContext } from '../../core/context.ts'
 
 /** Maximum number of tracked consumers. The oldest is evicted first. */
 const READERS_MAX = 10_000
 /** Maximum number of group and topic pairs in a summary. The log lists all. */
 const NAMED_MAX = 5
+
+type Needs = Pick<CoreContext, 'store' | 'platform' | 'logger'>
 
 interface Move {
   readonly group: string
@@ -19,21 +22,17 @@ interface Move {
  * have to reconcile.
  */
 export class MovedReaders {
-  readonly #store: Store
-  readonly #clock: Clock
-  readonly #logger: Logger
+  readonly #broker: Needs
   /** By queue, group and offset, oldest first. Members of a broadcasting group differ in offset. */
   readonly #moves = new BoundedMap<string, Move>(READERS_MAX)
 
-  constructor(store: Store, clock: Clock, logger: Logger) {
-    this.#store = store
-    this.#clock = clock
-    this.#logger = logger
+  constructor(broker: Needs) {
+    this.#broker = broker
   }
 
   /** Records and logs the client at `address`, once, if this log never assigned its offset. */
   check(reader: ConsumerOffset, address: string): void {
-    const { queues } = this.#store
+    const { queues } = this.#broker.store
     const { topic, queueId, offset } = reader
     if (queues.isUnassigned(topic, queueId, offset))
       this.record(reader, address, queues.resolve(topic, queueId, offset), 'fork')
@@ -48,8 +47,8 @@ export class MovedReaders {
   ): void {
     const key = `${topic}@${group}@${queueId}@${offset}`
     if (this.#moves.has(key)) return
-    this.#moves.set(key, { group, topic, atMs: this.#clock.monotonicMs() })
-    this.#logger.warn(
+    this.#moves.set(key, { group, topic, atMs: this.#broker.platform.clock.monotonicMs() })
+    this.#broker.logger.warn(
       'LMQ3056: A consumer was moved: it has read messages that this log no longer has, and continues with the first new one',
       {
         group,
@@ -65,14 +64,14 @@ export class MovedReaders {
 
   /** Logs that the client at `address` has an offset beyond the end, which is replaced by `to`. */
   beyondEnd({ group, topic, queueId, offset }: ConsumerOffset, address: string, to: number): void {
-    const end = this.#store.queues.maxOffset(topic, queueId)
+    const end = this.#broker.store.queues.maxOffset(topic, queueId)
     const fields = { group, topic, queueId, client: address, offset, end, to }
-    this.#logger.warn("LMQ3632: A consumer's offset is beyond the end of its queue", fields)
+    this.#broker.logger.warn("LMQ3632: A consumer's offset is beyond the end of its queue", fields)
   }
 
   /** Names the groups that were moved within the last `ms`; null if there are none. */
   summary(ms: number): string | null {
-    const sinceMs = this.#clock.monotonicMs() - ms
+    const sinceMs = this.#broker.platform.clock.monotonicMs() - ms
     const names = new Set<string>()
     for (const { group, topic, atMs } of this.#moves.values())
       if (atMs > sinceMs) names.add(`${group} in ${topic}`)

@@ -42,7 +42,7 @@ export class OffsetService {
   constructor(broker: Needs, order: CommitOrder) {
     const { store, platform, logger } = broker
     this.#broker = broker
-    this.moved = new MovedReaders(store, platform.clock, logger)
+    this.moved = new MovedReaders(broker)
     this.seekers = new Seekers(platform.clock)
     this.sendBacks = new KeptSendBacks(platform, logger)
     this.#store = store

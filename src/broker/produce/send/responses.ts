@@ -9,8 +9,9 @@ import {
   SendResponseWriter,
   Version
 } from '../../../protocol/index.ts'
-import type { AppendFailure, AppendRejection, Store } from '../../../store/index.ts'
-import type { LiveConfig } from '../../config/index.ts'
+import type { AppendFailure, AppendRejection } from '../../../store/index.ts'
+import type { CoreContext } from '../../core/context.ts'
+import { fullDiskText } from '../../core/fullDisk.ts'
 import { BUSY, ILLEGAL, type SendRejection } from '../validation/index.ts'
 
 const ILLEGAL_REMARK =
@@ -20,41 +21,32 @@ const DISK_FULL_REMARK = 'service not available now. The disk is full: '
 const UNAVAILABLE_REMARK =
   'service not available now. This broker does not lead its group, or it is being shut down.'
 
+type Needs = Pick<CoreContext, 'config' | 'store' | 'storeHost'>
+
 /**
  * Builds responses to sends. All contain the region and the trace switch (RocketMQ
  * `SendMessageProcessor`).
  */
 export class SendResponses {
-  readonly #config: LiveConfig
-  readonly #store: Store
-  readonly #broker: { readonly storeHost: Buffer }
-  readonly #fullRemark: () => string
+  readonly #broker: Needs
   /** The store host in the writers' message ids. */
   #storeHost!: Buffer
   #writer!: SendResponseWriter
   #writerForIds!: SendResponseWriter
   #fields!: ResponseTexts<'SEND_MESSAGE'>
 
-  /** `fullRemark` returns the end of the remark for a full disk. */
-  constructor(
-    config: LiveConfig,
-    store: Store,
-    broker: { readonly storeHost: Buffer },
-    fullRemark: () => string
-  ) {
-    this.#store = store
-    this.#fullRemark = fullRemark
-    this.#config = config
+  constructor(broker: Needs) {
     this.#broker = broker
     this.#update()
-    config.onChange(() => this.#update())
+    broker.config.onChange(() => this.#update())
   }
 
   #update(): void {
     this.#storeHost = this.#broker.storeHost
     this.#writer = this.#newWriter(false)
     this.#writerForIds = this.#newWriter(true)
-    this.#fields = this.#newFields()
+    const { regionId, traceOn } = this.#broker.config.settings
+    this.#fields = { MSG_REGION: regionId, TRACE_ON: traceOn }
   }
 
   /** Encoder for responses with code 0. */
@@ -74,15 +66,10 @@ export class SendResponses {
       checksOrder,
       version: OWN_VERSION,
       language: OWN_LANGUAGE,
-      regionId: this.#config.settings.regionId,
-      traceOn: this.#config.values.traceOn,
+      regionId: this.#broker.config.settings.regionId,
+      traceOn: this.#broker.config.values.traceOn,
       storeHost: this.#storeHost
     })
-  }
-
-  #newFields(): ResponseTexts<'SEND_MESSAGE'> {
-    const { regionId, traceOn } = this.#config.settings
-    return { MSG_REGION: regionId, TRACE_ON: traceOn }
   }
 
   error(code: number, remark: string): RemotingCommand {
@@ -104,7 +91,8 @@ export class SendResponses {
   }
 
   illegal(): RemotingCommand {
-    const max = Math.min(this.#config.values.maxMessageSize, this.#store.appendBytesMax)
+    const { config, store } = this.#broker
+    const max = Math.min(config.values.maxMessageSize, store.appendBytesMax)
     return this.error(ResponseCode.MESSAGE_ILLEGAL, ILLEGAL_REMARK.replace('%d', String(max)))
   }
 
@@ -126,9 +114,9 @@ export class SendResponses {
   rejected(reason: AppendRejection, version: number): RemotingCommand {
     switch (reason) {
       case 'busy': {
-        const cause = this.#store.isBehind
+        const cause = this.#broker.store.isBehind
           ? 'the disk has not kept up with the queues and indexes'
-          : `${this.#store.pendingBytes} bytes await their commit`
+          : `${this.#broker.store.pendingBytes} bytes await their commit`
         return this.rejection({ code: BUSY.code, remark: `${BUSY.remark}: ${cause}` }, version)
       }
       case 'tooLarge':
@@ -137,7 +125,10 @@ export class SendResponses {
       case 'topicDeleted':
         return this.error(ResponseCode.TOPIC_NOT_EXIST, TOPIC_DELETED_REMARK)
       case 'diskFull':
-        return this.error(ResponseCode.SERVICE_NOT_AVAILABLE, DISK_FULL_REMARK + this.#fullRemark())
+        return this.error(
+          ResponseCode.SERVICE_NOT_AVAILABLE,
+          DISK_FULL_REMARK + fullDiskText(this.#broker)
+        )
       case 'stopped':
       case 'notLeader':
         return this.error(ResponseCode.SERVICE_NOT_AVAILABLE, UNAVAILABLE_REMARK)

@@ -16,7 +16,6 @@ import {
 } from '../../../protocol/index.ts'
 import type { Connection, RequestHead } from '../../../remoting/index.ts'
 import type { AppendFailure } from '../../../store/index.ts'
-import { fullDiskText } from '../../core/fullDisk.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
 import type { SendFeature } from '../stages.ts'
@@ -73,9 +72,7 @@ export class SendPath implements BatchSender {
     this.validator = new SendValidator(broker)
     this.congestion = new Congestion(broker.store, broker.limits, broker.platform.memory)
     this.#largeSends = new LargeSends(broker.platform.clock, broker.store)
-    this.responses = new SendResponses(broker.config, broker.store, broker, () =>
-      fullDiskText(broker)
-    )
+    this.responses = new SendResponses(broker)
   }
 
   /** Adds the hooks that the features have for sends. Call it once, before the start. */
