@@ -1,6 +1,6 @@
 /** The parts of the store, wired together. They live from one opening to the next. */
 
-import { bufferLimit, directoryBytes } from '../platform/index.ts'
+import { bufferLimit, directoryBytes, settlesWithin } from '../platform/index.ts'
 import type { SendId } from '../protocol/index.ts'
 import {
   type RaftNode,
@@ -414,13 +414,7 @@ export class OpenedStore implements StateMachine {
     const tieredStopped = this.#tiered?.stop()
     if (this.appender.ready) this.offsets.flush()
     this.appender.rejectAll()
-    const grace = new Promise<void>(resolve => {
-      const timer = clock.after(options.graceMs ?? STOP_GRACE_MS, resolve)
-      void this.appender.whenIdle().then(() => {
-        timer.cancel()
-        resolve()
-      })
-    })
+    const grace = settlesWithin(clock, options.graceMs ?? STOP_GRACE_MS, this.appender.whenIdle())
     if (this.appender.ready) await grace
     // The log is closed. A trim's checkpoint would wait forever for entries that found no space.
     if (!checkpoint) await this.#checkpoints.stop(false)

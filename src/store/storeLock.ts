@@ -53,18 +53,12 @@ export async function lockRealStore(options: {
 export function lockError(directory: string, error: unknown): StateOpenError {
   const { cause } = error as { cause?: { code?: string; message?: string } }
   const reason = cause?.message ?? String(error)
+  const failure = (message: string) => new StateOpenError(message, { cause: error })
   if (cause?.code === 'LEVEL_LOCKED')
-    return new StateOpenError(
-      `the store ${directory} is held by another process: is a broker running on it?`,
-      { cause: error }
-    )
+    return failure(`the store ${directory} is held by another process: is a broker running on it?`)
   if (/No space left|quota exceeded/i.test(reason))
-    return new StateOpenError(`the disk is full at ${directory}: free up space, then start again`, {
-      cause: error
-    })
+    return failure(`the disk is full at ${directory}: free up space, then start again`)
   if (/Permission denied/i.test(reason))
-    return new StateOpenError(`No permission for ${directory}: ${chownAdvice(directory)}`, {
-      cause: error
-    })
-  return new StateOpenError(`the store ${directory} cannot be locked: ${reason}`, { cause: error })
+    return failure(`No permission for ${directory}: ${chownAdvice(directory)}`)
+  return failure(`the store ${directory} cannot be locked: ${reason}`)
 }

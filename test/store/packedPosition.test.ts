@@ -11,7 +11,13 @@ t.test('the key index keeps positions up to 2^53, and its old format below 2^48'
   for (const position of positions) chunk.add(7, position, timeMs)
   const [bytes] = chunk.sortedBlocks()
   const found: number[] = []
-  searchSorted(bytes!, 3, 7, timeMs, timeMs, 3, found)
+  searchSorted(
+    bytes!,
+    3,
+    { hash: 7, beginTime: timeMs, endTime: timeMs, belowPosition: Infinity },
+    3,
+    found
+  )
   t.strictSame(found.reverse(), positions)
   t.equal(bytes!.toString('hex', 0, 16), '00000007ffffffffffff019900000001')
 })

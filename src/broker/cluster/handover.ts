@@ -1,4 +1,4 @@
-import { pause, settlesWithin, type Timer } from '../../platform/index.ts'
+import { pause, settlesWithin } from '../../platform/index.ts'
 import type { ClusterContext } from './context.ts'
 import type { Forwarder } from './forward/index.ts'
 
@@ -93,14 +93,10 @@ export class Handover {
       leader: store.raft.status().leaderId,
       graceMs: Math.round(untilMs - nowMs)
     })
-    let pollTimer: Timer | null = null
-    const graceEnded = new Promise<void>(resolve => {
-      pollTimer = clock.every(GRACE_POLL_MS, () => {
-        if (clock.monotonicMs() >= untilMs || !this.#hasClients() || this.#lacksQuorum()) resolve()
-      })
-    })
-    await Promise.race([this.#expedited, graceEnded])
-    ;(pollTimer as Timer | null)?.cancel()
+    const isOver = (): boolean =>
+      clock.monotonicMs() >= untilMs || !this.#hasClients() || this.#lacksQuorum()
+    do await settlesWithin(clock, GRACE_POLL_MS, this.#expedited)
+    while (!this.#isExpedited && !isOver())
   }
 
   /**

@@ -6,8 +6,8 @@
 import { join } from 'node:path'
 import type { Disk, Logger } from '../../platform/index.ts'
 import { compareText, getInt64 } from '../../protocol/index.ts'
-import type { KeyValueChange, KeyValueStore } from '../database/keyValueStore.ts'
-import { StateOpenError } from '../database/keyValueStore.ts'
+import type { KeyValueStore } from '../database/keyValueStore.ts'
+import { deleteRange, StateOpenError } from '../database/keyValueStore.ts'
 import { decodeQueue, kindRange, RecordKind, type ScrubRecord } from '../database/tablesCodec.ts'
 import type { RunRecord } from '../keys/indexRun.ts'
 import type { QueueEnd, RestoredIndexes } from '../machine.ts'
@@ -86,7 +86,8 @@ export async function restore(
   if (meta === null) {
     // An interrupted removal left these. Applying the log overwrites the other kinds.
     const own = [RecordKind.keysSaved, RecordKind.unindexed]
-    for (const kind of [...CUMULATIVE_KINDS, ...UNLOADED_KINDS, ...own]) await clear(state, kind)
+    for (const kind of [...CUMULATIVE_KINDS, ...UNLOADED_KINDS, ...own])
+      await deleteRange(state, kindRange(kind), { sync: false })
     return {
       indexes: { tables: 0, queues: 0, keys: 0, isRebuilding: false, ends: [] },
       syncedIndex: 0,
@@ -177,23 +178,10 @@ async function* startRecords(
   yield* state.entries(from, LAST_KEY)
 }
 
-async function clear(state: KeyValueStore, kind: string): Promise<void> {
-  const { from, to } = kindRange(kind)
-  for await (const block of state.entries(from, to)) {
-    await state.write(
-      block.map(([key]) => ({ key: Buffer.from(key), value: null })),
-      { sync: false }
-    )
-  }
-}
-
 /** Deletes all derived state, to be rebuilt from the log. */
 export async function discard(state: KeyValueStore, disk: Disk, directory: string): Promise<void> {
   // Delete the meta record first: an interrupted removal must not leave half of the state valid.
   await state.write([{ key: Buffer.from(RecordKind.meta), value: null }], { sync: true })
-  for await (const block of state.entries(FIRST_KEY, LAST_KEY)) {
-    const changes: KeyValueChange[] = block.map(([key]) => ({ key, value: null }))
-    await state.write(changes, { sync: true })
-  }
+  await deleteRange(state, { from: FIRST_KEY, to: LAST_KEY }, { sync: true })
   for (const name of DERIVED_NAMES) await disk.remove(join(directory, name))
 }

@@ -43,6 +43,18 @@ export interface KeyValueChange {
   value: Buffer | null
 }
 
+/** Deletes the records from `from` to before `to`, with one write for each block. */
+export async function deleteRange(
+  state: KeyValueStore,
+  { from, to }: { from: Buffer; to: Buffer },
+  options: { sync: boolean }
+): Promise<void> {
+  for await (const block of state.entries(from, to)) {
+    const changes = block.map(([key]) => ({ key, value: null }))
+    await state.write(changes, options)
+  }
+}
+
 /**
  * Another process has locked the directory, or it cannot be read. The message states which, and
  * what to do.

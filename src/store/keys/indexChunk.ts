@@ -154,16 +154,15 @@ export class IndexChunk {
   }
 }
 
+export type KeySearch = Record<'hash' | 'beginTime' | 'endTime' | 'belowPosition', number>
+
 /** Like `IndexChunk.search`, for sorted records. */
 export function searchSorted(
   bytes: Uint8Array,
   records: number,
-  hash: number,
-  beginTime: number,
-  endTime: number,
+  { hash, beginTime, endTime, belowPosition }: KeySearch,
   max: number,
-  into: number[],
-  belowPosition = Number.POSITIVE_INFINITY
+  into: number[]
 ): void {
   const end = partitionPoint(records, i => recordHash(bytes, i * RECORD_BYTES) <= hash)
   let left = max

@@ -3,9 +3,11 @@
  * merged as streams. A CRC-32 for each page of 256 records follows the records. It includes the
  * numbers of run and page, so that a misplaced page is detected too.
  */
+
 import { crc32 } from 'node:zlib'
 import { type Disk, type DiskFile, partitionPointIn } from '../../platform/index.ts'
 import { getUint32, putInt32 } from '../../protocol/index.ts'
+import type { KeySearch } from './indexChunk.ts'
 import {
   type IndexChunk,
   RECORD_BYTES,
@@ -119,13 +121,11 @@ export async function searchRun(
   file: DiskFile,
   run: RunRecord,
   summary: RunSummary | undefined,
-  hash: number,
-  beginTime: number,
-  endTime: number,
+  search: KeySearch,
   max: number,
-  into: number[],
-  belowPosition = Number.POSITIVE_INFINITY
+  into: number[]
 ): Promise<void> {
+  const { hash } = search
   const page = Buffer.allocUnsafe(PAGE_BYTES)
   const low =
     summary?.pagesUpTo(hash) ??
@@ -139,7 +139,7 @@ export async function searchRun(
   for (let at = low - 1; at >= 0 && into.length < targetLength; at--) {
     const records = (await readPages(file, run, at, 1, page)) / RECORD_BYTES
     const left = targetLength - into.length
-    searchSorted(page, records, hash, beginTime, endTime, left, into, belowPosition)
+    searchSorted(page, records, search, left, into)
     if (recordHash(page, 0) !== hash) return
   }
 }
@@ -208,10 +208,9 @@ export async function mergeRuns(
     let outAt = 0
     const last = { hash: -1, position: -1 }
     while (live.length > 0) {
-      const full = outAt === STREAM_BYTES
-      const empty = full ? null : drain(live, out, outAt, startPosition, last, range)
-      outAt = empty === null ? outAt : empty.outAt
-      if (outAt === STREAM_BYTES || full) {
+      const drained = drain(live, out, outAt, startPosition, last, range)
+      outAt = drained.outAt
+      if (outAt === STREAM_BYTES) {
         await file.write([out], written)
         crcs.push(crcsOf(sequence, written / PAGE_BYTES, out))
         summary?.add(out)
@@ -219,7 +218,7 @@ export async function mergeRuns(
         out = Buffer.allocUnsafe(STREAM_BYTES)
         outAt = 0
       }
-      const exhausted = empty?.exhausted ?? null
+      const { exhausted } = drained
       if (exhausted !== null && !(await exhausted.fill())) {
         live = live.filter(stream => stream !== exhausted)
       }

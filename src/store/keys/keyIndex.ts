@@ -290,19 +290,10 @@ export class KeyIndex implements KeySink {
       if (run.beginTime > endTime || run.firstPosition >= belowPosition) continue
       if (!this.#mayBeIn(run, hash, beginTime, fromPosition)) continue
       this.#summaries.searched(run)
+      const search = { hash, beginTime, endTime, belowPosition }
       try {
         await this.#use(run, file =>
-          searchRun(
-            file,
-            run,
-            this.#summaries.of(run),
-            hash,
-            beginTime,
-            endTime,
-            max,
-            found,
-            belowPosition
-          )
+          searchRun(file, run, this.#summaries.of(run), search, max, found)
         )
       } catch (error) {
         // A run that was merged meanwhile has its records in another. Report any other error.

@@ -14,9 +14,11 @@
  * Lost, torn, stale and misdirected writes are detected, because each key identifies a block of a
  * queue.
  */
+
 import { crc32 } from 'node:zlib'
 import { getUint32, putInt32, putUint48 } from '../../protocol/index.ts'
 import type { KeyValueChange, KeyValueStore } from '../database/keyValueStore.ts'
+import { deleteRange } from '../database/keyValueStore.ts'
 import { RecordKind } from '../database/tablesCodec.ts'
 import { type ConsumeQueue, UNIT_BYTES } from './consumeQueue.ts'
 
@@ -117,12 +119,7 @@ export class QueueChecksums {
   async trim(queue: ConsumeQueue, minUnit: number): Promise<void> {
     const from = blockRecordKey(queue.topic, queue.queueId, 0)
     const to = blockRecordKey(queue.topic, queue.queueId, this.geometry.blockFirst(minUnit))
-    for await (const block of this.#state.entries(from, to)) {
-      await this.#state.write(
-        block.map(([key]) => ({ key, value: null })),
-        { sync: false }
-      )
-    }
+    await deleteRange(this.#state, { from, to }, { sync: false })
   }
 
   /** Adds the removal of all records of a deleted queue to `changes`. */

@@ -3,7 +3,7 @@
  * Readers report damage, and can wait for the rebuild. If the log itself is damaged there, the
  * peers repair it meanwhile. Failed rebuilds are retried later, and do not block the others.
  */
-import { backoffMs, pause, type Timer } from '../../platform/index.ts'
+import { backoffMs, getOrInsert, pause, type Timer } from '../../platform/index.ts'
 import { topicSeed } from '../keyHash.ts'
 import type { RunRecord } from '../keys/indexRun.ts'
 import { addKeys } from '../keys/keySink.ts'
@@ -315,7 +315,5 @@ function addTo(
   queue: ConsumeQueue,
   first: number
 ): Set<number> {
-  const firsts = blocks.get(queue) ?? new Set<number>()
-  blocks.set(queue, firsts.add(first))
-  return firsts
+  return getOrInsert(blocks, queue, () => new Set<number>()).add(first)
 }

@@ -1,5 +1,5 @@
 /** Describes the backlogs that keep old segments, and predicts when a full disk reaches them. */
-import { bytesText, pushTo } from '../../platform/index.ts'
+import { bytesText, groupBy, listText } from '../../platform/index.ts'
 import type { SegmentInfo } from '../../raft/index.ts'
 import type { Owed } from './unconsumed.ts'
 
@@ -47,13 +47,12 @@ export function backlogsText(
   backlogs: readonly Owed[],
   suffixOf: (oldest: Owed) => string = () => ''
 ): string | null {
-  const byGroup = new Map<string, Owed[]>()
-  for (const backlog of backlogs) pushTo(byGroup, backlog.group, backlog)
+  const byGroup = groupBy(backlogs, ({ group }) => group)
   const texts = Array.from(byGroup, ([group, all]) => {
     const topics = all.map(({ topic }) => topic)
-    return `${listed(topics, TOPICS_MAX, ', ')} (${group})${suffixOf(all[0]!)}`
+    return `${listText(topics, TOPICS_MAX)} (${group})${suffixOf(all[0]!)}`
   })
-  return listed(texts, GROUPS_MAX, '; ') || null
+  return listText(texts, GROUPS_MAX, '; ') || null
 }
 
 /** Like `backlogsText`, for those that the log outgrows soon, with the space and time left. */
@@ -85,9 +84,4 @@ function bytesPerMs({ segments, endPosition, nowMs, capacityBytes }: LogExtent):
       rate = Math.max(rate, grownBytes / Math.max(1, nowMs - lastTimeMs))
   }
   return rate
-}
-
-function listed(texts: readonly string[], max: number, separator: string): string {
-  const more = texts.length > max ? ` and ${texts.length - max} more` : ''
-  return texts.slice(0, max).join(separator) + more
 }

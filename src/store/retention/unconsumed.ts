@@ -303,10 +303,8 @@ function* queuesOf(
   const retryOwners = new Map<string, string>()
   for (const key of tables.offsets.keys()) {
     const at = key.indexOf('@')
-    const groups = groupsOf.get(key.slice(0, at)) ?? []
-    groupsOf.set(key.slice(0, at), groups)
     const group = key.slice(at + 1)
-    groups.push(group)
+    pushTo(groupsOf, key.slice(0, at), group)
     if (only !== null) continue
     for (const name of popRetryTopics(key.slice(0, at), group))
       if (tables.topics.has(name)) retryOwners.set(name, group)

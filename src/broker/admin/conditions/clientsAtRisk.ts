@@ -1,4 +1,4 @@
-import { getOrInsert } from '../../../platform/index.ts'
+import { getOrInsert, listText } from '../../../platform/index.ts'
 import {
   abilitiesOf,
   type ClientRisk,
@@ -72,11 +72,6 @@ function isOtherProcess(member: ClientInfo, other: ClientInfo, group: ConsumerGr
     )
 }
 
-function listed(names: readonly string[], max = LISTED_MAX): string {
-  const more = names.length > max ? ` and ${names.length - max} more` : ''
-  return names.slice(0, max).join(', ') + more
-}
-
 /** Names the connected consumers that can lose messages, with the remedy; else null. */
 function clientsAtRisk(broker: ClusterContext): string | null {
   const names = new Map<ClientRisk, Set<string>>()
@@ -90,7 +85,7 @@ function clientsAtRisk(broker: ClusterContext): string | null {
   const texts = Array.from(
     names,
     ([{ use, loses, remedy }, each]) =>
-      `${listed([...each])}: ${use}, it loses ${loses}. Remedy: ${remedy}`
+      `${listText([...each], LISTED_MAX)}: ${use}, it loses ${loses}. Remedy: ${remedy}`
   )
   return texts.join('. ').replaceAll('`', '') || null
 }
@@ -123,7 +118,7 @@ export const clientConditions = [
         const [topic, group] = key.split('@')
         return `${group} in ${topic} from store time ${storeMs}`
       })
-      return listed(texts, SKIPS_LISTED_MAX) || null
+      return listText(texts, SKIPS_LISTED_MAX) || null
     }
   }
 ] as const

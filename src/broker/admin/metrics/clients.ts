@@ -1,5 +1,6 @@
+import { groupBy } from '../../../platform/index.ts'
 import { isSystemGroup, languageName, versionName } from '../../../protocol/index.ts'
-import type { Labels, MetricFamilies } from '../../core/families.ts'
+import type { Labels, MetricFamilies, Values } from '../../core/families.ts'
 import type { ClientInfo } from '../../metadata/clients/index.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
 
@@ -12,20 +13,20 @@ const consumeModes: Readonly<Record<string, string>> = {
 
 /** Adds the numbers of connected clients. */
 export function clientMetrics(broker: MetadataContext, families: MetricFamilies): void {
-  const producers = new Counts()
+  const producers: Labels[] = []
   for (const group of broker.producers.groups())
-    for (const client of broker.producers.members(group)) producers.add(labelsOf(client))
-  families.gauge('rocketmq_producer_connections', 'Connected producers', producers.values())
-  const consumers = new Counts()
+    for (const client of broker.producers.members(group)) producers.push(labelsOf(client))
+  families.gauge('rocketmq_producer_connections', 'Connected producers', counted(producers))
+  const consumers: Labels[] = []
   for (const { name, consumeType, members } of broker.consumers.groups())
     for (const client of members.values())
-      consumers.add({
+      consumers.push({
         ...labelsOf(client),
         consumer_group: name,
         consume_mode: consumeModes[consumeType] ?? consumeType.toLowerCase(),
         is_system: String(isSystemGroup(name))
       })
-  families.gauge('rocketmq_consumer_connections', 'Connected consumers', consumers.values())
+  families.gauge('rocketmq_consumer_connections', 'Connected consumers', counted(consumers))
 }
 
 function labelsOf({ language, version }: ClientInfo): Labels {
@@ -36,17 +37,8 @@ function labelsOf({ language, version }: ClientInfo): Labels {
   }
 }
 
-/** Counts values with the same labels. */
-class Counts {
-  readonly #counts = new Map<string, [Labels, number]>()
-
-  add(labels: Labels): void {
-    const key = JSON.stringify(labels)
-    const [, count] = this.#counts.get(key) ?? [labels, 0]
-    this.#counts.set(key, [labels, count + 1])
-  }
-
-  values(): Iterable<[Labels, number]> {
-    return this.#counts.values()
-  }
+/** Counts the connections that have the same labels. */
+function counted(connections: readonly Labels[]): Values {
+  const byLabels = groupBy(connections, labels => JSON.stringify(labels))
+  return Array.from(byLabels.values(), same => [same[0]!, same.length])
 }

@@ -14,7 +14,8 @@ import {
 } from '../../../protocol/index.ts'
 import type { TopicSettings } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
-import type { Caller, Handlers } from '../../core/handler.ts'
+import type { Caller } from '../../core/handler.ts'
+import { catching } from '../../core/handler.ts'
 import type { DeliveryContext } from '../../features/delivery/context.ts'
 import { parseAttributeChanges } from './attributes.ts'
 import { changeFailed, invalidParameter } from './rejections.ts'
@@ -28,26 +29,22 @@ const KINDS = ['ordinary', 'priority', 'byKey', 'compacted'] as const
  * DECLARE_TOPIC: describes a topic. It creates a missing one under the conditions on which a send
  * would, and never changes an existing one.
  */
-export const declareTopic: Handlers<DeliveryContext> = {
+export const declareTopic = catching<DeliveryContext>(changeFailed, {
   async DECLARE_TOPIC(request, caller, broker) {
     const { topic: name } = request.header
-    try {
-      const present = broker.topics.find(name)
-      // `ensure` waits until the name servers know a topic that another client is creating.
-      const topic = await (present === undefined
-        ? create(name, request, caller, broker)
-        : broker.topics.ensure(present))
-      if ('code' in topic) return topic
-      return responseTo(request, {
-        kind: topicKindOf(topic),
-        readQueues: topic.readQueueNums,
-        writeQueues: topic.writeQueueNums
-      })
-    } catch (error) {
-      return changeFailed(error)
-    }
+    const present = broker.topics.find(name)
+    // `ensure` waits until the name servers know a topic that another client is creating.
+    const topic = await (present === undefined
+      ? create(name, request, caller, broker)
+      : broker.topics.ensure(present))
+    if ('code' in topic) return topic
+    return responseTo(request, {
+      kind: topicKindOf(topic),
+      readQueues: topic.readQueueNums,
+      writeQueues: topic.writeQueueNums
+    })
   }
-}
+})
 
 async function create(
   topicName: string,

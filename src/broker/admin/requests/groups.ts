@@ -17,6 +17,7 @@ import {
 } from '../../../protocol/index.ts'
 import { CLUSTER, type GroupSettings, mandatory, POP_MESSAGES_MAX } from '../../../store/index.ts'
 import type { Caller, Handlers } from '../../core/handler.ts'
+import { catching } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { rejectionUnlessSuper } from '../../features/accounts/auth/index.ts'
 import { removeBans, setBan } from '../../features/clusterMetadata/forbiddenReads.ts'
@@ -48,7 +49,7 @@ import {
   success
 } from './rejections.ts'
 
-export const groupAdminHandlers: Handlers<AdminContext> = {
+const groupUpdates = catching<AdminContext>(changeFailed, {
   /**
    * The retry topic is created by the group's first
    * heartbeat.
@@ -57,13 +58,9 @@ export const groupAdminHandlers: Handlers<AdminContext> = {
     const requested = request.decodeBody()
     const rejection = groupRejection(request, requested, caller, broker)
     if (rejection !== null) return rejection
-    try {
-      if (request.header.automatic === true) await createDefault(requested.groupName, broker)
-      else await putGroup(groupSettingsOf(requested, broker), caller, broker)
-      return success()
-    } catch (error) {
-      return changeFailed(error)
-    }
+    if (request.header.automatic === true) await createDefault(requested.groupName, broker)
+    else await putGroup(groupSettingsOf(requested, broker), caller, broker)
+    return success()
   },
 
   /**
@@ -77,20 +74,19 @@ export const groupAdminHandlers: Handlers<AdminContext> = {
         request,
         `${list.length} groups in one request, at most ${GROUPS_MAX}`
       )
-    try {
-      const groups: GroupSettings[] = []
-      for (const requested of list) {
-        const rejection = groupRejection(request, requested, caller, broker)
-        if (rejection !== null) return rejection
-        groups.push(groupSettingsOf(requested, broker))
-      }
-      await Promise.all(groups.map(group => putGroup(group, caller, broker)))
-      return success()
-    } catch (error) {
-      return changeFailed(error)
+    const groups: GroupSettings[] = []
+    for (const requested of list) {
+      const rejection = groupRejection(request, requested, caller, broker)
+      if (rejection !== null) return rejection
+      groups.push(groupSettingsOf(requested, broker))
     }
-  },
+    await Promise.all(groups.map(group => putGroup(group, caller, broker)))
+    return success()
+  }
+})
 
+export const groupAdminHandlers: Handlers<AdminContext> = {
+  ...groupUpdates,
   /**
    * Also deletes the offsets if `removeOffset` (4.9) or `cleanOffset`
    * (5.3) is set. An unknown group is not an error.

@@ -3,10 +3,10 @@ import {
   type RemotingCommand,
   ResponseCode,
   response,
-  topicProblemText,
-  Version
+  topicProblemText
 } from '../../../protocol/index.ts'
 import { LimitReachedError, PlacementError } from '../../metadata/topics/index.ts'
+import { badParameterCode } from '../../produce/send/index.ts'
 import { AttributeError } from './attributes.ts'
 
 /**
@@ -14,10 +14,7 @@ import { AttributeError } from './attributes.ts'
  * does.
  */
 export function invalidParameter(request: RemotingCommand, remark: string): RemotingCommand {
-  return response(
-    request.version >= Version.V5_0_0 ? ResponseCode.INVALID_PARAMETER : ResponseCode.SYSTEM_ERROR,
-    remark
-  )
+  return response(badParameterCode(request.version), remark)
 }
 
 /** Allowed integer ranges: minimum, maximum, and their meaning if it is not obvious. */

@@ -22,6 +22,7 @@ import {
 } from '../../../protocol/index.ts'
 import { CLUSTER, isStatic, mandatory, type StaticTopic } from '../../../store/index.ts'
 import type { Caller, Handlers } from '../../core/handler.ts'
+import { catching } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { StatName } from '../../core/stats/index.ts'
 import { removeBans } from '../../features/clusterMetadata/forbiddenReads.ts'
@@ -161,21 +162,17 @@ async function queueRange(
   return { lastUpdateTimestamp, ...range }
 }
 
-export const topicAdminHandlers: Handlers<AdminContext> = {
+const topicUpdates = catching<AdminContext>(changeFailed, {
   /** Name servers are notified before the response is sent. */
   async UPDATE_AND_CREATE_TOPIC(request, caller, broker) {
-    try {
-      const requested = requestedTopic(request.header)
-      const rejection = topicRejection(request, requested, broker)
-      if (rejection !== null) return rejection
-      await putTopic(broker.term, topicSettingsOf(requested, broker), caller, broker)
-      await broker.registration.topicsChanged([requested.topicName])
-      // Our mqadmin shows the remark, RocketMQ's does not.
-      const topic = broker.topics.find(requested.topicName)
-      return response(ResponseCode.SUCCESS, topic ? reserveTimeProblem(topic, broker.config) : null)
-    } catch (error) {
-      return changeFailed(error)
-    }
+    const requested = requestedTopic(request.header)
+    const rejection = topicRejection(request, requested, broker)
+    if (rejection !== null) return rejection
+    await putTopic(broker.term, topicSettingsOf(requested, broker), caller, broker)
+    await broker.registration.topicsChanged([requested.topicName])
+    // Our mqadmin shows the remark, RocketMQ's does not.
+    const topic = broker.topics.find(requested.topicName)
+    return response(ResponseCode.SUCCESS, topic ? reserveTimeProblem(topic, broker.config) : null)
   },
 
   /**
@@ -189,21 +186,20 @@ export const topicAdminHandlers: Handlers<AdminContext> = {
         request,
         `${list.length} topics in one request, at most ${TOPICS_MAX}`
       )
-    try {
-      const topics = []
-      for (const requested of list) {
-        const rejection = topicRejection(request, requested, broker)
-        if (rejection !== null) return rejection
-        topics.push(topicSettingsOf(requested, broker))
-      }
-      await Promise.all(topics.map(topic => putTopic(broker.term, topic, caller, broker)))
-      await broker.registration.topicsChanged(topics.map(topic => topic.topicName))
-      return success()
-    } catch (error) {
-      return changeFailed(error)
+    const topics = []
+    for (const requested of list) {
+      const rejection = topicRejection(request, requested, broker)
+      if (rejection !== null) return rejection
+      topics.push(topicSettingsOf(requested, broker))
     }
-  },
+    await Promise.all(topics.map(topic => putTopic(broker.term, topic, caller, broker)))
+    await broker.registration.topicsChanged(topics.map(topic => topic.topicName))
+    return success()
+  }
+})
 
+export const topicAdminHandlers: Handlers<AdminContext> = {
+  ...topicUpdates,
   /**
    * Deletes settings, queues and all groups' offsets (5.3; 4.9 leaves
    * the offsets). A recreated topic inherits none of them (R-P3). An unknown topic is not an error.

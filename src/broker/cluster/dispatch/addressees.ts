@@ -1,4 +1,4 @@
-import { BoundedMap } from '../../../platform/index.ts'
+import { BoundedMap, LogThrottle } from '../../../platform/index.ts'
 import {
   abilitiesOf,
   declarations,
@@ -31,10 +31,11 @@ export class Addressees {
   readonly #startedMs: number
   /** Queues whose offset a connection has got from this group, while its address is new. */
   readonly #queried = new BoundedMap<string, true>(QUERIES_MAX)
-  #loggedMs = Number.NEGATIVE_INFINITY
+  readonly #throttle: LogThrottle
 
   constructor(broker: ClusterContext) {
     this.#broker = broker
+    this.#throttle = new LogThrottle(broker.platform.clock, LOG_EVERY_MS)
     this.#startedMs = broker.platform.clock.monotonicMs()
   }
 
@@ -60,10 +61,8 @@ export class Addressees {
   }
 
   #reject({ remoteAddress }: Connection, reason: string): RemotingCommand {
-    const { platform, logger } = this.#broker
-    const nowMs = platform.clock.monotonicMs()
-    if (nowMs - this.#loggedMs >= LOG_EVERY_MS) {
-      this.#loggedMs = nowMs
+    const { logger } = this.#broker
+    if (this.#throttle.isDue()) {
       const fields = { client: remoteAddress, reason }
       logger.warn('LMQ3630: Requests are rejected until their client refreshes its route', fields)
     }

@@ -31,11 +31,8 @@ export interface ConnectionClients {
 
 /** Returns the registrations of a connection. Creates them on the first call. */
 export function clientsOf(connection: Connection): ConnectionClients {
-  const present = connection.attachment as ConnectionClients | undefined | null
-  if (present !== undefined && present !== null) return present
-  const created: ConnectionClients = { producerGroups: new Set(), consumerGroups: new Set() }
-  connection.attachment = created
-  return created
+  connection.attachment ??= { producerGroups: new Set(), consumerGroups: new Set() }
+  return connection.attachment as ConnectionClients
 }
 
 /** Throws LimitReachedError if a limit keeps the client of this connection out of the group. */
@@ -134,7 +131,7 @@ export class ClientIndex {
   }
 
   /** Returns the members of all groups that have this id. */
-all(clientId: string): ClientInfo[] {
+  all(clientId: string): ClientInfo[] {
     return [...(this.#clients.get(clientId) ?? [])]
   }
 

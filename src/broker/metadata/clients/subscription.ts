@@ -25,12 +25,7 @@ export class SubscriptionSyntaxError extends Error {
 
 /** Returns whether the type is `TAG`, which is the default. */
 export function isTagType(expressionType: string | null | undefined): boolean {
-  return (
-    expressionType === null ||
-    expressionType === undefined ||
-    expressionType === '' ||
-    expressionType === 'TAG'
-  )
+  return !expressionType || expressionType === 'TAG'
 }
 
 /** Returns whether two subscriptions have the same expression, apart from the order of tags. */

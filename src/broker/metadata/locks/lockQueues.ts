@@ -73,11 +73,11 @@ export function queuesOf(
   return requestedOf(body, broker).map(({ queue }) => queue)
 }
 
-/**
- * LOCK_BATCH_MQ (41), as RocketMQ's `RebalanceLockManager`. Locks are in the log (R-A4), so a new
- * leader knows their owners. They expire in log time, 60 s after the last renewal.
- */
-export const lockQueues: Handlers<MetadataContext> = {
+export const lockHandlers: Handlers<MetadataContext> = {
+  /**
+   * LOCK_BATCH_MQ (41), as RocketMQ's `RebalanceLockManager`. Locks are in the log (R-A4), so a new
+   * leader knows their owners. They expire in log time, 60 s after the last renewal.
+   */
   async LOCK_BATCH_MQ(request, caller, broker) {
     const { term } = broker
     const body = request.decodeBody()
@@ -100,6 +100,18 @@ export const lockQueues: Handlers<MetadataContext> = {
     // After a failure, the client's next request proposes the locks again.
     committed.then(notify).catch(() => {})
     return responseTo(request, {}, { lockOKMQSet: held })
+  },
+
+  /** UNLOCK_BATCH_MQ (42): releases the queues that the client owns. Often one-way. */
+  async UNLOCK_BATCH_MQ(request, caller, broker) {
+    const { term } = broker
+    const body = request.decodeBody()
+    const rejection = idRejection(body.clientId, clientOf(request, caller), broker)
+    if (rejection !== null) return rejection
+    const { consumerGroup: group, clientId } = body
+    const queues = queuesOf(body, broker)
+    await unlock(term, { group, clientId, queues }, broker)
+    return response(ResponseCode.SUCCESS)
   }
 }
 
@@ -202,18 +214,4 @@ async function unlock(
   await unlocks.clearAfter(
     term.execute({ type: 'unlockQueues', ...locks }, { group: groupOfLock(locks.group).group })
   )
-}
-
-/** UNLOCK_BATCH_MQ (42): releases the queues that the client owns. Often one-way. */
-export const unlockQueues: Handlers<MetadataContext> = {
-  async UNLOCK_BATCH_MQ(request, caller, broker) {
-    const { term } = broker
-    const body = request.decodeBody()
-    const rejection = idRejection(body.clientId, clientOf(request, caller), broker)
-    if (rejection !== null) return rejection
-    const { consumerGroup: group, clientId } = body
-    const queues = queuesOf(body, broker)
-    await unlock(term, { group, clientId, queues }, broker)
-    return response(ResponseCode.SUCCESS)
-  }
 }

@@ -2,7 +2,7 @@ import { topicIn } from '../../../protocol/index.ts'
 import { type Handlers, wrapped } from '../../core/handler.ts'
 import type { MetadataContext } from '../context.ts'
 import { queryConsumerOffset } from './queryConsumerOffset.ts'
-import { getEarliestStoreTime, getMaxOffset, getMinOffset, searchOffset } from './queueOffsets.ts'
+import { queueOffsetHandlers } from './queueOffsets.ts'
 import { updateConsumerOffset } from './updateConsumerOffset.ts'
 
 export { shownMessage, shownOffset, shownRange, storedOffset } from './aliases.ts'
@@ -17,10 +17,7 @@ export { offsetWithoutLeader } from './queryConsumerOffset.ts'
 const queueHandlers: Handlers<MetadataContext> = {
   ...queryConsumerOffset,
   ...updateConsumerOffset,
-  ...searchOffset,
-  ...getMaxOffset,
-  ...getMinOffset,
-  ...getEarliestStoreTime
+  ...queueOffsetHandlers
 }
 
 /** Requests that read or commit an offset. A topic's stage comes first. */

@@ -1,4 +1,4 @@
-import { BoundedMap } from '../../../platform/index.ts'
+import { BoundedMap, listText } from '../../../platform/index.ts'
 import type { ConsumerOffset } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 
@@ -75,8 +75,6 @@ export class MovedReaders {
     const names = new Set<string>()
     for (const { group, topic, atMs } of this.#moves.values())
       if (atMs > sinceMs) names.add(`${group} in ${topic}`)
-    if (names.size === 0) return null
-    const more = names.size > NAMED_MAX ? ` and ${names.size - NAMED_MAX} more` : ''
-    return `${[...names].slice(0, NAMED_MAX).join(', ')}${more}`
+    return listText([...names], NAMED_MAX) || null
   }
 }

@@ -5,11 +5,11 @@ import type { MetadataContext } from '../context.ts'
 import { shownOffset } from './aliases.ts'
 import { retainedForkOffset } from './forks.ts'
 
-/**
- * GET_MAX_OFFSET (30): the queue's end; 0 for a queue that was never written. Uses the read index,
- * because clients choose their first offset by it. After a fork, a seek gets a wider bound (R-F9).
- */
-export const getMaxOffset: Handlers<MetadataContext> = {
+export const queueOffsetHandlers: Handlers<MetadataContext> = {
+  /**
+   * GET_MAX_OFFSET (30): the queue's end; 0 for a queue that was never written. Uses the read index,
+   * because clients choose their first offset by it. After a fork, a seek gets a wider bound (R-F9).
+   */
   async GET_MAX_OFFSET(request, caller, broker) {
     const { store, offsets } = broker
     const { topic, queueId } = request.header
@@ -27,20 +27,9 @@ export const getMaxOffset: Handlers<MetadataContext> = {
     await awaitEpoch(broker).catch(() => {})
     const end = store.queues.maxOffset(topic, queueId)
     return responseTo(request, { offset: shownOffset(request, store, queue, end) })
-  }
-}
+  },
 
-/**
- * Resolves when the epoch that this leader has proposed is applied: it changes the aliases. Rejects
- * like `LeaderTerm.barrier`.
- */
-export async function awaitEpoch({ store, term }: MetadataContext): Promise<void> {
-  if (store.tables.epochs.due === null || !term.isActive) return
-  await term.barrier(CLUSTER)
-}
-
-/** GET_MIN_OFFSET (31): the first offset that the queue still has, or its alias. */
-export const getMinOffset: Handlers<MetadataContext> = {
+  /** GET_MIN_OFFSET (31): the first offset that the queue still has, or its alias. */
   async GET_MIN_OFFSET(request, caller, broker) {
     const { store, offsets } = broker
     const { topic, queueId } = request.header
@@ -56,7 +45,42 @@ export const getMinOffset: Handlers<MetadataContext> = {
     const seeks = isWider && (await offsets.seekers.awaitGroupOf(caller.connection)) !== null
     if (!seeks) await awaitEpoch(broker).catch(() => {})
     return responseTo(request, { offset: seeks ? min : first() })
+  },
+
+  /**
+   * SEARCH_OFFSET_BY_TIMESTAMP (29), with the same results as RocketMQ 5.3.3. Uses the read index
+   * near the end, where clients choose their first offset by it.
+   */
+  async SEARCH_OFFSET_BY_TIMESTAMP(request, _caller, broker) {
+    const { topic, queueId, timestamp } = request.header
+    const upper = request.header.boundaryType?.toLowerCase() === 'upper'
+    await broker.offsets.awaitEndOffsets()
+    const offset = await broker.store.lookups.offsetByTime(
+      topic,
+      queueId,
+      timestamp,
+      upper ? 'upper' : 'lower'
+    )
+    return responseTo(request, {
+      offset: shownOffset(request, broker.store, request.header, offset)
+    })
+  },
+
+  /** GET_EARLIEST_MSG_STORETIME (32): -1 for an empty queue. */
+  async GET_EARLIEST_MSG_STORETIME(request, _caller, broker) {
+    const { topic, queueId } = request.header
+    const timestamp = await broker.store.lookups.earliestStoreTime(topic, queueId)
+    return responseTo(request, { timestamp })
   }
+}
+
+/**
+ * Resolves when the epoch that this leader has proposed is applied: it changes the aliases. Rejects
+ * like `LeaderTerm.barrier`.
+ */
+export async function awaitEpoch({ store, term }: MetadataContext): Promise<void> {
+  if (store.tables.epochs.due === null || !term.isActive) return
+  await term.barrier(CLUSTER)
 }
 
 /** Returns whether a consumer may have a checkpoint from a lost tail beyond the queue's end. */
@@ -71,34 +95,4 @@ function mayBeAhead(broker: MetadataContext, topic: string, queueId: number): bo
 /** Returns false for a static topic, whose logical offsets are calculated from these bounds. */
 function isSeekable({ tables }: Store, topic: string): boolean {
   return tables.topics.get(topic)?.mapping === undefined
-}
-
-/**
- * SEARCH_OFFSET_BY_TIMESTAMP (29), with the same results as RocketMQ 5.3.3. Uses the read index
- * near the end, where clients choose their first offset by it.
- */
-export const searchOffset: Handlers<MetadataContext> = {
-  async SEARCH_OFFSET_BY_TIMESTAMP(request, _caller, broker) {
-    const { topic, queueId, timestamp } = request.header
-    const upper = request.header.boundaryType?.toLowerCase() === 'upper'
-    await broker.offsets.awaitEndOffsets()
-    const offset = await broker.store.lookups.offsetByTime(
-      topic,
-      queueId,
-      timestamp,
-      upper ? 'upper' : 'lower'
-    )
-    return responseTo(request, {
-      offset: shownOffset(request, broker.store, request.header, offset)
-    })
-  }
-}
-
-/** GET_EARLIEST_MSG_STORETIME (32): -1 for an empty queue. */
-export const getEarliestStoreTime: Handlers<MetadataContext> = {
-  async GET_EARLIEST_MSG_STORETIME(request, _caller, broker) {
-    const { topic, queueId } = request.header
-    const timestamp = await broker.store.lookups.earliestStoreTime(topic, queueId)
-    return responseTo(request, { timestamp })
-  }
 }

@@ -1,4 +1,5 @@
 import type { Clock } from '../../../platform/index.ts'
+import { settlesWithin } from '../../../platform/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
 import type { QueueRef } from '../../../store/index.ts'
 
@@ -17,7 +18,7 @@ export class Seekers {
   readonly #clock: Clock
   /** The group of each connection's latest lite pull. */
   readonly #groups = new WeakMap<Connection, string>()
-  readonly #waits = new WeakMap<Connection, { over: Promise<void>; end(): void }>()
+  readonly #waits = new WeakMap<Connection, { over: Promise<unknown>; end(): void }>()
   /** The queue of each connection's last GET_MIN_OFFSET, until a GET_MAX_OFFSET follows. */
   readonly #lastMin = new WeakMap<Connection, QueueRef>()
 
@@ -40,14 +41,10 @@ export class Seekers {
   async awaitGroupOf(connection: Connection): Promise<string | null> {
     if (!this.#groups.has(connection) && !this.#waits.has(connection)) {
       let end = (): void => {}
-      const over = new Promise<void>(resolve => {
-        const timer = this.#clock.after(FIRST_PULL_MS, resolve)
-        end = () => {
-          timer.cancel()
-          resolve()
-        }
+      const pulled = new Promise<void>(resolve => {
+        end = resolve
       })
-      this.#waits.set(connection, { over, end })
+      this.#waits.set(connection, { over: settlesWithin(this.#clock, FIRST_PULL_MS, pulled), end })
     }
     await this.#waits.get(connection)?.over
     return this.groupOf(connection)

@@ -85,10 +85,6 @@ function namesSender(bytes: Uint8Array, at: number, end: number): boolean {
   return startsWith(bytes, at, end, SENT_BY_NAME) || startsWith(bytes, at, end, SENT_FOR_NAME)
 }
 
-function textTo(bytes: Buffer, at: number, end: number): string {
-  return bytes.toString('utf8', at, end)
-}
-
 function indexOfEnd(bytes: Uint8Array, at: number, end: number): number {
   while (at < end && bytes[at] !== PAIR_END) at++
   return at
@@ -236,7 +232,7 @@ export class PropertyScan {
 
   /** Returns the value of a scanned property; null if it is absent. */
   text(name: Buffer): string | null {
-    return this.#find(name) ? textTo(this.bytes, this.#range.start, this.#range.end) : null
+    return this.#find(name) ? this.bytes.toString('utf8', this.#range.start, this.#range.end) : null
   }
 
   #find(name: Buffer): boolean {
@@ -247,7 +243,7 @@ export class PropertyScan {
     if (!startsWith(source, start, end, DISPATCH_NAME))
       return startsWith(source, start, end, DISPATCH_OFFSETS_NAME)
     const at = start + DISPATCH_NAME.length + 1
-    this.dispatch = textTo(source, at, indexOfEnd(source, at, end))
+    this.dispatch = source.toString('utf8', at, indexOfEnd(source, at, end))
     this.#select()
     return true
   }
@@ -266,13 +262,13 @@ export class PropertyScan {
       this.lite.start = copiedTo + LITE_NAME.length + 1
       this.lite.end = copiedTo + end - start
     } else if (startsWith(source, start, end, ONS_TIME_NAME))
-      this.#onsTime = textTo(source, start + ONS_TIME_NAME.length + 1, end)
+      this.#onsTime = source.toString('utf8', start + ONS_TIME_NAME.length + 1, end)
     else if (startsWith(source, start, end, TTL_NAME)) this.#hasTtl = true
     else
       for (const { name, bytes } of TIMER_NAMES) {
         if (!startsWith(source, start, end, bytes)) continue
         this.timers ??= new Map()
-        this.timers.set(name, textTo(source, start + bytes.length + 1, end))
+        this.timers.set(name, source.toString('utf8', start + bytes.length + 1, end))
       }
     this.#select()
   }
