@@ -3,19 +3,15 @@
  * participate in the group.
  */
 import {
-  type ChangeResult,
   type LogReader,
   NO_COUNTERS,
-  NotLeaderError,
   type RaftLog,
   type RaftNode,
   type RaftOptions,
   RaftStartError,
   type RaftStatus,
-  type Replication,
   type SegmentInfo,
   type StateMachine,
-  type TermPosition,
   type VerifiedRange
 } from '../../raft/index.ts'
 
@@ -30,6 +26,7 @@ export class OfflineNode implements RaftNode {
   readonly leaderBrokerAddress = null
   readonly hasDiskSpace = true
   readonly isFreeing = false
+  readonly leaderUnfit = false
   readonly snapshotFloor = Number.POSITIVE_INFINITY
   readonly commitIndex: number
   appliedIndex: number
@@ -89,13 +86,23 @@ export class OfflineNode implements RaftNode {
     }
   }
 
+  // Only a broker and its tiered storage call these.
+  readonly readIndex = notRunning
+  readonly expediteCommitNotices = notRunning
+  readonly handOver = notRunning
+  readonly copies = notRunning
+  readonly addPeer = notRunning
+  readonly changeMembership = notRunning
+  readonly forceRecover = notRunning
+  readonly replication = notRunning
+  readonly termPositions = notRunning
+  readonly snapshotForBackup = notRunning
+  readonly manifestOf = notRunning
+  readonly readForBackup = notRunning
+
   wake(): void {}
 
   spaceSeen(): void {}
-
-  readonly leaderUnfit = false
-
-  expediteCommitNotices(): void {}
 
   wallMs(): number {
     return this.timeMs()
@@ -105,44 +112,8 @@ export class OfflineNode implements RaftNode {
     return this.#log.lastTimeMs
   }
 
-  readIndex(): Promise<number> {
-    return Promise.reject(new NotLeaderError(null))
-  }
-
   async transferLeadership(): Promise<boolean> {
     return false
-  }
-
-  async handOver(): Promise<{ ok: boolean; reason: string }> {
-    return { ok: false, reason: 'the node is not running' }
-  }
-
-  copies(): null {
-    return null
-  }
-
-  addPeer(): void {}
-
-  async changeMembership(): Promise<ChangeResult> {
-    return this.forceRecover()
-  }
-
-  forceRecover(): ChangeResult {
-    return { refusal: 'offline', text: 'the node is not running', leaderId: null }
-  }
-
-  async replication(): Promise<Replication> {
-    return {
-      endPosition: this.#log.endPosition,
-      leads: false,
-      followers: [],
-      receivedBytesInSecond: 0,
-      leaderPingedMs: 0
-    }
-  }
-
-  async termPositions(): Promise<readonly TermPosition[]> {
-    return []
   }
 
   /** Does nothing: only a running node trims its log. */
@@ -150,18 +121,6 @@ export class OfflineNode implements RaftNode {
 
   segments(): readonly SegmentInfo[] {
     return this.#log.segments()
-  }
-
-  async snapshotForBackup(): Promise<Buffer> {
-    throw new Error('the node is not running')
-  }
-
-  async manifestOf(): Promise<never> {
-    throw new Error('the node is not running')
-  }
-
-  async readForBackup(): Promise<null> {
-    return null
   }
 
   async verify(fromIndex: number): Promise<VerifiedRange> {
@@ -205,4 +164,8 @@ export class OfflineNode implements RaftNode {
   async stop(): Promise<void> {
     await this.#log.close({ orderly: false })
   }
+}
+
+function notRunning(): never {
+  throw new Error('the node is not running')
 }
