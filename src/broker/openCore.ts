@@ -232,8 +232,8 @@ function withBrokerBudget(machine: Platform, { tiered }: Settings): Platform {
 function storeSettings({ settings, values }: LiveConfig, options: CoreOptions): StoreSettings {
   return {
     fileReservedMs: options.fileReservedMs ?? settings.fileReservedMs,
-    deleteWhenHours: settings.deleteHours,
-    diskMaxUsedPercent: Math.round(settings.diskMaxUsedRatio * 100),
+    deleteWhenHours: settings.deleteWhenHours,
+    diskMaxUsedPercent: settings.diskMaxUsedPercent,
     diskForcePercent: settings.diskForcePercent,
     diskFullPercent: settings.diskFullPercent,
     cleanFileForcibly: settings.cleanFileForcibly,

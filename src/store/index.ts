@@ -105,6 +105,7 @@ export { NO_BUCKET } from './read/wholeLog.ts'
 export { HASH_ROUND, type StateHash, verdictOf } from './repair/stateHash.ts'
 export { type LogPin, logPinsOf, pinCommand } from './retention/logPins.ts'
 export { dropIfHidden, LOSS_CAUSES, type Loss, type LossCause } from './retention/losses.ts'
+export type { RetentionSettings } from './retention/retention.ts'
 export { QuotaUsage, type QuotaUsageView } from './state/quotaUsage.ts'
 export { COPY_BYTES, lastCopy, relocatedCopy } from './state/relocated.ts'
 export type {

@@ -7,6 +7,7 @@ import {
   innerCredentials,
   isNumeric
 } from '../../protocol/index.ts'
+import type { RetentionSettings } from '../../store/index.ts'
 import { parseDelayLevels } from './delayLevels.ts'
 import { followerBrokerId, type PeerAddress, parsePeers } from './peers.ts'
 import type { ConfigValues } from './table.ts'
@@ -22,7 +23,7 @@ export type ConfiguredRole = 'member' | 'master' | 'slave'
  * Settings in the form that the code uses: units converted, texts parsed. Replaced as a whole when
  * a key changes.
  */
-export interface Settings {
+export interface Settings extends Readonly<Omit<RetentionSettings, 'cleanIntervalMs'>> {
   readonly clusterName: string
   readonly brokerName: string
   /** `brokerIP1`, to which clients connect. */
@@ -73,24 +74,8 @@ export interface Settings {
   readonly hotDataBytes: number
   readonly syncFlush: boolean
   readonly flushIntervalMs: number
-  /** Hours of the day, 0 to 23. */
-  readonly deleteHours: readonly number[]
-  readonly fileReservedMs: number
   /** Null if this broker has no tiered storage. */
   readonly tiered: BucketSettings | null
-  /** `objectStoreBucket=none`. */
-  readonly tieredEnds: boolean
-  /** Infinite for no limit. */
-  readonly tieredReservedMs: number
-  readonly diskMaxUsedRatio: number
-  /** null unless `cleanFileForciblyEnable` is set. */
-  readonly cleanFileForcibly: boolean | null
-  /** Whether consumer groups are protected unless their attribute says otherwise. */
-  readonly protectsAllGroups: boolean
-  /** Disk usage from which the oldest segments are deleted at any age, per cent. */
-  readonly diskForcePercent: number
-  /** Disk usage from which sends are rejected, per cent. */
-  readonly diskFullPercent: number
   /** Delays in ms, level 1 first. */
   readonly delayLevelsMs: readonly number[]
   readonly registerPeriodMs: number
@@ -349,12 +334,12 @@ export function compileSettings(values: ConfigValues, platform: Platform): Setti
     ),
     syncFlush: values.flushDiskType === 'SYNC_FLUSH',
     flushIntervalMs: values.flushIntervalCommitLog,
-    deleteHours: hours(values.deleteWhen, problems),
+    deleteWhenHours: hours(values.deleteWhen, problems),
     fileReservedMs: values.fileReservedTime * MS_PER_HOUR,
     tiered: bucketSettings(values, problems),
     tieredEnds: values.objectStoreBucket.trim() === NO_TIERED_STORAGE,
     tieredReservedMs: values.tieredStoreFileReservedTime * MS_PER_HOUR || Number.POSITIVE_INFINITY,
-    diskMaxUsedRatio: Math.min(95, Math.max(10, values.diskMaxUsedSpaceRatio)) / 100,
+    diskMaxUsedPercent: Math.min(95, Math.max(10, values.diskMaxUsedSpaceRatio)),
     cleanFileForcibly:
       values.tieredStoreDiskFullPolicy === 'REJECT_SENDS'
         ? false

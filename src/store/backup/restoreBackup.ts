@@ -1,7 +1,6 @@
 /** Creates a single-member group from a backup. */
 
 import { join } from 'node:path'
-import type { Logger, Platform } from '../../platform/index.ts'
 import { getStoreTimestamp } from '../../protocol/index.ts'
 import {
   copyNewLog,
@@ -47,9 +46,8 @@ export interface BackupPlan {
   readonly timeMs: number
 }
 
-export interface RestoreBackupOptions extends Pick<StoreOptions, 'openState'> {
-  readonly platform: Platform
-  readonly logger: Logger
+export interface RestoreBackupOptions
+  extends Pick<StoreOptions, 'platform' | 'logger' | 'openState'> {
   readonly target: BackupTarget
   readonly plan: BackupPlan
   /** [storePathRootDir] of the new broker. */

@@ -3,7 +3,6 @@
  * committed.
  */
 import { join } from 'node:path'
-import type { Logger, Platform } from '../../platform/index.ts'
 import { inspectLog, openForReading, readHardState, UnusableLogError } from '../../raft/index.ts'
 import type { OpenedStore } from '../openedStore.ts'
 import { openOffline } from '../openStore.ts'
@@ -15,10 +14,8 @@ import { OfflineNode } from './offlineNode.ts'
 /** Directories of the store with derived files. */
 export const DERIVED_DIRECTORIES = ['state', 'consumequeue', 'index', 'pages'] as const
 
-export interface RebuildOptions extends Pick<StoreOptions, 'openState'> {
-  readonly platform: Platform
-  readonly logger: Logger
-  readonly directory: string
+export interface RebuildOptions
+  extends Pick<StoreOptions, 'platform' | 'logger' | 'directory' | 'openState'> {
   /** Discard all derived files first, including intact ones. */
   readonly everything: boolean
   /** Called after each applied entry. `lastIndex`: the last one to apply. */

@@ -34,9 +34,9 @@ const FULL_FREE_BYTES = 4_096 * MIB
 const FORCE_FREE_BYTES = 6_144 * MIB
 
 export interface DiskUsageSettings {
-  /** [diskSpaceCleanForciblyRatio] Default 85. */
+  /** [diskSpaceCleanForciblyRatio] Segments are deleted at any age above it. Default 85 %. */
   diskForcePercent: number
-  /** [diskSpaceWarningLevelRatio] Sends are rejected above it. Default 90. */
+  /** [diskSpaceWarningLevelRatio] Sends are rejected above it. Default 90 %. */
   diskFullPercent: number
 }
 

@@ -166,7 +166,7 @@ t.test(
       brokerName: 'broker-a',
       defaultTopicQueueNums: 8
     })
-    t.strictSame(settings.deleteHours, [5])
+    t.strictSame(settings.deleteWhenHours, [5])
     t.strictSame(settings.initialUsers, [{ username: 'a', password: 'x #y' }])
     t.strictSame(reported(file), ['info Keys without effect: storePathConsumeQueue abortFile'])
   }
@@ -374,11 +374,11 @@ t.test('how long messages are kept changes at run time, as in RocketMQ', async t
     ['cleanFileForciblyEnable', 'false']
   ])
   t.equal(applied.length, 6)
-  const { fileReservedMs, deleteHours, diskMaxUsedRatio, diskForcePercent, diskFullPercent } =
+  const { fileReservedMs, deleteWhenHours, diskMaxUsedPercent, diskForcePercent, diskFullPercent } =
     config.settings
   t.strictSame(
-    [fileReservedMs, deleteHours, diskMaxUsedRatio, diskForcePercent, diskFullPercent],
-    [86_400_000, [5, 17], 0.6, 70, 80]
+    [fileReservedMs, deleteWhenHours, diskMaxUsedPercent, diskForcePercent, diskFullPercent],
+    [86_400_000, [5, 17], 60, 70, 80]
   )
 })
 
