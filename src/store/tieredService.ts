@@ -1,5 +1,4 @@
 /** The store's hook for `src/tiered`, which is loaded only if the broker has a bucket. */
-
 import type { Entry, SavedState } from '../raft/index.ts'
 import type { Checkpoints } from './checkpoint/checkpoint.ts'
 import type { StoreContext } from './context.ts'

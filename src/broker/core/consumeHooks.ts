@@ -1,5 +1,4 @@
 /** What features add to pulls and consumer offsets. */
-
 import type { PullHeader, RemotingCommand } from '../../protocol/index.ts'
 import type { Connection } from '../../remoting/index.ts'
 import type {

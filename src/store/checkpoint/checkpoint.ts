@@ -10,7 +10,6 @@
  * topic was deleted, and at shutdown. After a power loss, startup resumes from the last synced
  * index; no queue was removed since then.
  */
-
 import {
   bufferLimit,
   endOfTick,

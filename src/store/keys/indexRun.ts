@@ -3,13 +3,12 @@
  * merged as streams. A CRC-32 for each page of 256 records follows the records. It includes the
  * numbers of run and page, so that a misplaced page is detected too.
  */
-
 import { crc32 } from 'node:zlib'
 import { type Disk, type DiskFile, partitionPointIn } from '../../platform/index.ts'
 import { getUint32, putInt32 } from '../../protocol/index.ts'
-import type { KeySearch } from './indexChunk.ts'
 import {
   type IndexChunk,
+  type KeySearch,
   RECORD_BYTES,
   RecordRange,
   recordHash,

@@ -14,11 +14,9 @@
  * Lost, torn, stale and misdirected writes are detected, because each key identifies a block of a
  * queue.
  */
-
 import { crc32 } from 'node:zlib'
 import { getUint32, putInt32, putUint48 } from '../../protocol/index.ts'
-import type { KeyValueChange, KeyValueStore } from '../database/keyValueStore.ts'
-import { deleteRange } from '../database/keyValueStore.ts'
+import { deleteRange, type KeyValueChange, type KeyValueStore } from '../database/keyValueStore.ts'
 import { RecordKind } from '../database/tablesCodec.ts'
 import { type ConsumeQueue, UNIT_BYTES } from './consumeQueue.ts'
 

@@ -8,7 +8,6 @@
  * It reads at most `bytesPerSecond`, or an eighth of that while the log grows faster. The progress
  * is stored in the state database.
  */
-
 import type { Timer } from '../../platform/index.ts'
 import type { StoreContext } from '../context.ts'
 import { StateDamagedError } from '../database/keyValueStore.ts'

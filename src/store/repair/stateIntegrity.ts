@@ -3,7 +3,6 @@
  * hash that members compare. A damaged state is never copied, and is discarded once another member
  * leads. The log or a snapshot then rebuilds it.
  */
-
 import { ownVersion, PeriodicTask, pause } from '../../platform/index.ts'
 import type { Checkpoints } from '../checkpoint/checkpoint.ts'
 import type { StoreContext } from '../context.ts'

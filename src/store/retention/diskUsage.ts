@@ -4,7 +4,6 @@
  * were added later displace messages only to keep sends from being rejected, and only while they
  * are small next to the log: a runaway program must not empty it.
  */
-
 import { join } from 'node:path'
 import { bytesText, type DiskSpace, directoryBytes } from '../../platform/index.ts'
 import type { RaftStatus } from '../../raft/index.ts'

@@ -6,7 +6,6 @@
  *
  * With tiered storage, queues and key index follow its start instead of the local log's.
  */
-
 import { endOfTick } from '../../platform/index.ts'
 import type { SavedState } from '../../raft/index.ts'
 import type { Checkpoints } from '../checkpoint/checkpoint.ts'

@@ -2,7 +2,6 @@
  * Handles applied entries that no peer repairs (R-D15). Every member restores them from its memory
  * or the bucket if it can, and replaces them with placeholders once the group has written them off.
  */
-
 import { Mutex, PeriodicTask, reasonOf } from '../../platform/index.ts'
 import { ifDamaged, type LostRange } from '../../raft/index.ts'
 import type { Checkpoints } from '../checkpoint/checkpoint.ts'

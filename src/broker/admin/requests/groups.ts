@@ -16,8 +16,7 @@ import {
   SubscriptionGroupWrapper
 } from '../../../protocol/index.ts'
 import { CLUSTER, type GroupSettings, mandatory, POP_MESSAGES_MAX } from '../../../store/index.ts'
-import type { Caller, Handlers } from '../../core/handler.ts'
-import { catching } from '../../core/handler.ts'
+import { type Caller, catching, type Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { rejectionUnlessSuper } from '../../features/accounts/auth/index.ts'
 import { removeBans, setBan } from '../../features/clusterMetadata/forbiddenReads.ts'

@@ -21,8 +21,7 @@ import {
   topicProblemText
 } from '../../../protocol/index.ts'
 import { CLUSTER, isStatic, mandatory, type StaticTopic } from '../../../store/index.ts'
-import type { Caller, Handlers } from '../../core/handler.ts'
-import { catching } from '../../core/handler.ts'
+import { type Caller, catching, type Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { StatName } from '../../core/stats/index.ts'
 import { removeBans } from '../../features/clusterMetadata/forbiddenReads.ts'

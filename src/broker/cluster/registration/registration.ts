@@ -4,8 +4,7 @@ import type { RemotingClient } from '../../../remoting/index.ts'
 import { CLUSTER } from '../../../store/index.ts'
 import { type NameServerHost, NameServerLink } from './nameServerLink.ts'
 import { nameConflictText } from './ownName.ts'
-import type { RequestsHost } from './requests.ts'
-import { RegistrationRequests } from './requests.ts'
+import { RegistrationRequests, type RequestsHost } from './requests.ts'
 
 /** Changes within this time are registered together, ms. */
 const DEBOUNCE_MS = 20

@@ -1,5 +1,4 @@
-import type { Clock } from '../../../platform/index.ts'
-import { settlesWithin } from '../../../platform/index.ts'
+import { type Clock, settlesWithin } from '../../../platform/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
 import type { QueueRef } from '../../../store/index.ts'
 

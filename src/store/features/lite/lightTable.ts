@@ -5,7 +5,6 @@
  * of the replicated tables: it is derived from the log up to the same entry, and stored in full in
  * the state database and in snapshots.
  */
-
 import { BoundedMap } from '../../../platform/index.ts'
 import { isLightQueueAt, lightQueueOf } from '../../../protocol/index.ts'
 import type { KeyValueStore } from '../../database/keyValueStore.ts'
