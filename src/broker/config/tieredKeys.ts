@@ -1,5 +1,11 @@
-import { enumKey, intKey, type Keys, longKey, stringKey } from '../../protocol/index.ts'
-import type { ConfigValues } from './table.ts'
+import {
+  enumKey,
+  intKey,
+  type Keys,
+  longKey,
+  stringKey,
+  type ValuesOf
+} from '../../protocol/index.ts'
 
 /** Keys for tiered storage (docs/operating/tiered-storage.md). Five have RocketMQ 5.5's names. */
 export const tieredKeys = {
@@ -91,7 +97,10 @@ function withScheme(scheme: string, value: string): string {
 }
 
 /** Returns null if the broker has no bucket. */
-export function bucketSettings(values: ConfigValues, problems: string[]): BucketSettings | null {
+export function bucketSettings(
+  values: ValuesOf<typeof tieredKeys>,
+  problems: string[]
+): BucketSettings | null {
   const bucket = values.objectStoreBucket.trim()
   if (!namesBucket(bucket)) return null
   const location = withScheme('s3', bucket)

@@ -7,8 +7,9 @@ import { retainedForkOffset } from './forks.ts'
 
 export const queueOffsetHandlers: Handlers<MetadataContext> = {
   /**
-   * GET_MAX_OFFSET (30): the queue's end; 0 for a queue that was never written. Uses the read index,
-   * because clients choose their first offset by it. After a fork, a seek gets a wider bound (R-F9).
+   * GET_MAX_OFFSET (30): the queue's end; 0 for a queue that was never written. Uses the read
+   * index, because clients choose their first offset by it. After a fork, a seek gets a wider bound
+   * (R-F9).
    */
   async GET_MAX_OFFSET(request, caller, broker) {
     const { store, offsets } = broker

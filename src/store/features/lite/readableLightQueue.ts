@@ -2,9 +2,16 @@ import type { KeyValueStore } from '../../database/keyValueStore.ts'
 import type { UnitSpan } from '../../queues/consumeQueue.ts'
 import type { ReadableQueue } from '../../queues/readableQueue.ts'
 import type { LightQueue } from './lightQueue.ts'
-import type { LightTable } from './lightTable.ts'
 
-type Units = Pick<LightTable, 'spanInMemory' | 'loadSpan'>
+interface Units {
+  spanInMemory(queue: LightQueue, offset: number, into: UnitSpan): boolean
+  loadSpan(
+    state: KeyValueStore,
+    queue: LightQueue,
+    offset: number,
+    into: UnitSpan
+  ): Promise<boolean>
+}
 
 /** A light message queue as reads see it. */
 export class ReadableLightQueue implements ReadableQueue {

@@ -5,25 +5,37 @@
  */
 
 import type { SegmentInfo } from '../../../raft/index.ts'
+import type { StoreContext } from '../../context.ts'
 import { oldestReadable } from '../../metadata/trims.ts'
 import { backlogsText } from '../../retention/backlogReport.ts'
 import { keepsUnfinished, type PolicySettings } from '../../retention/diskPolicy.ts'
 import { firstPinned } from '../../retention/logPins.ts'
-import type { Loss } from '../../retention/losses.ts'
-import type { RetentionHost, RetentionSettings } from '../../retention/retention.ts'
+import type { Loss, Losses } from '../../retention/losses.ts'
 import {
   type CountingHost,
   firstUnresolved,
   lossesOfTrim,
   owedBacklogs
 } from '../../retention/unconsumed.ts'
+import type { TrimVerifier } from '../../tieredService.ts'
 import type { StoredSegment } from './tiered.ts'
 
-export type TieredSettings = PolicySettings &
-  Pick<RetentionSettings, 'tieredReservedMs' | 'tieredEnds'>
+export interface TieredSettings extends PolicySettings {
+  /** Infinite for no limit. */
+  tieredReservedMs: number
+  /** Whether the operator has turned tiered storage off. */
+  tieredEnds: boolean
+}
 
-export type TieredRetentionHost = CountingHost &
-  Pick<RetentionHost, 'verifier' | 'logger' | 'losses' | 'whole' | 'node' | 'pinned'>
+export interface TieredRetentionHost
+  extends CountingHost,
+    Pick<StoreContext, 'logger' | 'whole' | 'node'> {
+  /** null if this member has no bucket. */
+  readonly verifier: TrimVerifier | null
+  readonly losses: Losses
+  /** See `Store.onPinned`. */
+  pinned(position: number): void
+}
 
 export class TieredRetention {
   /** The reason why the last pass could not free disk space; null if it did, or did not need to. */
