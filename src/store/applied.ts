@@ -11,7 +11,7 @@ export interface Applied extends TableChanges {
   readonly tables: Readonly<TablesChange>
 }
 
-const FLAGS = ['topics', 'groups', 'brokerConfig', 'values', 'logStart'] as const
+const FLAGS = ['topics', 'groups', 'values', 'logStart'] as const
 
 /** A list of `Applied` that is not empty, or a flag of its `tables` that is set. */
 export type ChangeKind = Exclude<keyof Applied, 'tables'> | (typeof FLAGS)[number]
@@ -42,7 +42,6 @@ export class CollectedChanges implements Omit<Applied, keyof TableChanges> {
     staticTopics: [],
     groups: false,
     deletedGroups: [],
-    brokerConfig: false,
     values: false,
     logStart: false
   }

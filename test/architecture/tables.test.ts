@@ -6,10 +6,13 @@ import type { Table } from '../../src/store/state/table.ts'
 import { COMMAND_TYPES } from '../../src/store/tables/commands.ts'
 import { TABLES } from '../../src/store/tables/tableList.ts'
 
-/** Old logs contain these numbers: add to the list, but never change it. */
+/**
+ * Old logs contain these numbers: add to the list, but never change it. Do not use 11, which 0.5.0
+ * would apply as `putBrokerConfig`.
+ */
 const COMMAND_NUMBERS = `
   putTopic=1 deleteTopic=2 putGroup=3 deleteGroup=4 commitOffsets=5 setOffsets=6 deleteOffsets=7
-  delayProgress=8 lockQueues=9 unlockQueues=10 putBrokerConfig=11 putValue=12 trimPrefix=13
+  delayProgress=8 lockQueues=9 unlockQueues=10 putValue=12 trimPrefix=13
   beginQueues=14 checkTransactions=20 closeTransaction=21 timersDone=30 popTake=40 popAcks=41
   popChange=42 popOrderTake=43 popOrderAck=44 popOrderChange=45 keyedChange=46 lightTakes=47
   lightAcks=48 beginLight=50 lightSubscribe=51 lightDrop=52 forgetKeys=60 tiered=70 beginEpoch=80`
@@ -40,6 +43,7 @@ t.test('no two tables share a command, a type number or a kind of record', async
   const kinds = tables.flatMap(({ records = {} }) => Object.keys(records))
   for (const list of [names, numbers, [...kinds, ...Object.values(RecordKind)]])
     t.equal(new Set<unknown>(list).size, list.length, list.join())
+  t.notOk(numbers.includes(11))
   for (const pair of COMMAND_NUMBERS.trim().split(/\s+/)) {
     const [name, number] = pair.split('=')
     t.equal(COMMAND_TYPES.get(name!)?.number, Number(number), pair)

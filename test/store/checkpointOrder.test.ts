@@ -185,12 +185,10 @@ t.test('checkpoints and trims write and sync in the recorded order', async t => 
 t.test('versions, times and the start of the log are restored without a replay', async t => {
   const script = new Script()
   const facts = () => {
-    const { topicsVersion, groupsVersion, brokerConfigVersion, timeMs, stored, trim } =
-      script.opened.store.tables
+    const { topicsVersion, groupsVersion, timeMs, stored, trim } = script.opened.store.tables
     return structuredClone({
       topicsVersion,
       groupsVersion,
-      brokerConfigVersion,
       timeMs,
       stored,
       trim
@@ -201,7 +199,7 @@ t.test('versions, times and the start of the log are restored without a replay',
   script.commit(
     { type: 'putTopic', topic: newTopic('A', 1) },
     { type: 'putGroup', group: newGroup('G') },
-    { type: 'putBrokerConfig', entries: { a: 'b' } },
+    { type: 'putGroup', group: newGroup('H') },
     'A'
   )
   script.log.timeMs += 1

@@ -42,7 +42,7 @@ t.test('topics and groups are stored unchanged, with a version that counts chang
   const { store, log } = await openLeader(t.testdir())
   const changes: unknown[] = []
   store.onApplied({}, ({ tables }) => {
-    if (tables.topics || tables.groups || tables.brokerConfig || tables.values) changes.push(tables)
+    if (tables.topics || tables.groups || tables.values) changes.push(tables)
   })
   t.match(await store.execute({ type: 'putTopic', topic: topic('T') }), { changed: true })
   t.match(await store.execute({ type: 'putTopic', topic: topic('T', 4), ifAbsent: true }), {
@@ -61,9 +61,6 @@ t.test('topics and groups are stored unchanged, with a version that counts chang
   await store.execute({ type: 'deleteGroup', group: 'G', cleanOffsets: true })
   t.equal(store.tables.consumerOffset('G', 'T', 0), -1)
   t.match(await store.execute({ type: 'deleteTopic', topic: 'nobody' }), { changed: false })
-  await store.execute({ type: 'putBrokerConfig', entries: { a: '1', b: '2' } })
-  await store.execute({ type: 'putBrokerConfig', entries: { a: null } })
-  t.strictSame([...store.tables.brokerConfig], [['b', '2']])
   await store.execute({ type: 'deleteTopic', topic: 'T' })
   await store.execute({ type: 'putValue', room: 'r', key: 'k', value: 'v' })
   const none = {
@@ -72,7 +69,6 @@ t.test('topics and groups are stored unchanged, with a version that counts chang
     deletedGroups: [],
     staticTopics: [],
     groups: false,
-    brokerConfig: false,
     values: false,
     logStart: false
   }
@@ -82,8 +78,6 @@ t.test('topics and groups are stored unchanged, with a version that counts chang
     { ...none, groups: true },
     { ...none, groups: true, deletedGroups: ['G'] },
     { ...none, groups: true, deletedGroups: ['G'] },
-    { ...none, brokerConfig: true },
-    { ...none, brokerConfig: true },
     { ...none, topics: true, deletedTopics: ['T'] },
     { ...none, values: true }
   ])
@@ -386,7 +380,6 @@ t.test('every kind of command is written and read back as it was', async t => {
     { type: 'delayProgress', level: 18, offset: 2 ** 33 },
     { type: 'lockQueues', group: 'G', clientId: '1@2#3', queues: [{ topic: 'T', queueId: 1 }] },
     { type: 'unlockQueues', group: 'G', clientId: '1@2#3', queues: [] },
-    { type: 'putBrokerConfig', entries: { a: null, b: 'c' } },
     { type: 'putValue', room: 'r', key: 'k', value: null },
     { type: 'trimPrefix', index: 2 ** 35, position: 2 ** 45 }
   ]

@@ -261,7 +261,6 @@ export async function fingerprint(store: WritableStore): Promise<unknown> {
     topicsVersion: { ...tables.topicsVersion },
     groups: sorted(tables.groups),
     groupsVersion: { ...tables.groupsVersion },
-    brokerConfig: sorted(tables.brokerConfig),
     offsets: sorted(tables.offsets).map(([key, value]) => [key, sorted(value)]),
     delays: Array.from({ length: 18 }, (_, level) => tables.delayProgress(level + 1)),
     timeMs: tables.timeMs,

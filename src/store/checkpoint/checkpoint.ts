@@ -383,7 +383,6 @@ export class Checkpoints {
       stored: tables.stored,
       topicsVersion: { ...tables.topicsVersion },
       groupsVersion: { ...tables.groupsVersion },
-      brokerConfigVersion: { ...tables.brokerConfigVersion },
       trim: { ...tables.trim }
     }
     return {

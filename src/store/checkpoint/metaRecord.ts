@@ -36,7 +36,6 @@ export interface MetaRecord {
   stored: StoredAt
   topicsVersion: DataVersion
   groupsVersion: DataVersion
-  brokerConfigVersion: DataVersion
   trim: { index: number; position: number }
 }
 

@@ -106,7 +106,6 @@ export async function restore(
     throw new StateOpenError(versionMismatch('state database', meta.version, META_VERSION, way))
   Object.assign(tables.topicsVersion, meta.topicsVersion)
   Object.assign(tables.groupsVersion, meta.groupsVersion)
-  Object.assign(tables.brokerConfigVersion, meta.brokerConfigVersion)
   tables.trim = meta.trim
   tables.notify('loaded')
   tables.light.isOn = meta.light

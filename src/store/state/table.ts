@@ -28,7 +28,6 @@ export interface TablesChange {
   groups: boolean
   /** Names of deleted consumer groups. Some may have been recreated since. */
   deletedGroups: string[]
-  brokerConfig: boolean
   /** Values of `putValue`. */
   values: boolean
   /** The start of the log or of tiered storage. */

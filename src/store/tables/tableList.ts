@@ -10,7 +10,6 @@ import { timerTable } from '../features/timers/table.ts'
 import { expiryTable } from '../features/timeToLive/table.ts'
 import { transactionTable } from '../features/transactions/table.ts'
 import { lockTable } from '../locks/table.ts'
-import { brokerConfigTable } from '../metadata/brokerConfig.ts'
 import { groupTable } from '../metadata/groups.ts'
 import { levelTable } from '../metadata/levels.ts'
 import { offsetTable } from '../metadata/offsets.ts'
@@ -27,7 +26,6 @@ export const TABLES = [
   completedTable,
   topicTable,
   groupTable,
-  brokerConfigTable,
   offsetTable,
   trimTable,
   epochTable,
