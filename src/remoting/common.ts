@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../platform/index.ts'
+import { type Clock, getOrInsert, type Timer } from '../platform/index.ts'
 import { DeadlineWheel, TICK_MS } from './deadlines.ts'
 import { ChunkPool } from './output.ts'
 
@@ -28,9 +28,7 @@ export class SharedResources {
 
   /** Returns the one for this clock: a simulation has several. */
   static of(clock: Clock): SharedResources {
-    const common = SharedResources.#byClock.get(clock) ?? new SharedResources(clock)
-    SharedResources.#byClock.set(clock, common)
-    return common
+    return getOrInsert(SharedResources.#byClock, clock, () => new SharedResources(clock))
   }
 
   /** Keeps the timer wheel running, and calls the listener after each tick, until it is removed. */

@@ -1,13 +1,11 @@
 import type { MessageQueue } from '../../client/index.ts'
+import { getOrInsert } from '../../platform/index.ts'
 
 /** Formats positions as `broker:offset,offset;broker:offset`, with the offsets by queue id. */
 export function positionText(positions: readonly (readonly [MessageQueue, number])[]): string {
   const brokers = new Map<string, number[]>()
-  for (const [{ brokerName, queueId }, offset] of positions) {
-    const offsets = brokers.get(brokerName) ?? []
-    offsets[queueId] = offset
-    brokers.set(brokerName, offsets)
-  }
+  for (const [{ brokerName, queueId }, offset] of positions)
+    getOrInsert(brokers, brokerName, () => [])[queueId] = offset
   return Array.from(brokers, ([broker, offsets]) => `${broker}:${offsets.join(',')}`).join(';')
 }
 

@@ -3,6 +3,7 @@
  * topics, groups, offsets, delayed messages and open transactions.
  */
 import { join } from 'node:path'
+import { getOrInsert } from '../../platform/index.ts'
 import { MessageProperty, type VerifyReport } from '../../protocol/index.ts'
 import { type DatedProposal, entryBytesMax, makeNewGroup, writeNewLog } from '../../raft/index.ts'
 import { assertNoStore, type Command, REQUEST_MODES, rebuildStore } from '../../store/index.ts'
@@ -125,9 +126,8 @@ function queueStartOffsets({ settings, scan }: ImportPlan): QueueStartOffsets {
   const begins = new Map<string, Map<number, number>>()
   const consumed = new Map<string, Map<number, number>>()
   for (const { topic, queueId, offset } of settings.offsets) {
-    const queues = consumed.get(topic) ?? new Map<number, number>()
+    const queues = getOrInsert(consumed, topic, () => new Map())
     queues.set(queueId, Math.max(offset, queues.get(queueId) ?? 0))
-    consumed.set(topic, queues)
   }
   for (const topic of settings.topics.keys()) {
     if (isRocketMqStateTopic(topic)) continue

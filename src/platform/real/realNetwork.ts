@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs'
 import net from 'node:net'
 import os from 'node:os'
 import type { Timer } from '../clock.ts'
+import { getOrInsert } from '../collections/getOrInsert.ts'
 import type { Logger } from '../logger.ts'
 import type { ConnectOptions, Listener, ListenOptions, Network, Socket } from '../network.ts'
 import { prepareSharedConnections } from '../process/sharedConnections.ts'
@@ -107,9 +108,7 @@ export function createRealNetwork(
   const others = new WeakMap<TlsSettings, Encryption>()
   const encryptionOf = (requested: boolean | TlsSettings | undefined): Encryption | null => {
     if (typeof requested !== 'object') return requested === true ? clientEncryption : null
-    const known = others.get(requested) ?? new Encryption(requested, [], logger)
-    others.set(requested, known)
-    return known
+    return getOrInsert(others, requested, () => new Encryption(requested, [], logger))
   }
   /** Servers that failed the last handshake: the next connection is without TLS. */
   const plaintextServers = new Set<string>()

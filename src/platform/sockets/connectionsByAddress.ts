@@ -1,4 +1,5 @@
 import net from 'node:net'
+import { addToCount } from '../collections/addToCount.ts'
 import { type Logger, silentLogger } from '../logger.ts'
 import { unmapIpv4 } from '../network.ts'
 import { readProxyHeader } from './proxyProtocol.ts'
@@ -78,10 +79,6 @@ export class ConnectionsByAddress {
       return
     }
     this.#open.set(address, open + 1)
-    socket.once('close', () => {
-      const left = this.#open.get(address)! - 1
-      if (left === 0) this.#open.delete(address)
-      else this.#open.set(address, left)
-    })
+    socket.once('close', () => addToCount(this.#open, address, -1))
   }
 }

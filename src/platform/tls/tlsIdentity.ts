@@ -1,6 +1,7 @@
 import { readFile } from 'node:fs/promises'
 import type { SecureContextOptions } from 'node:tls'
 import { isDeepStrictEqual } from 'node:util'
+import { getOrInsert } from '../collections/getOrInsert.ts'
 import type { Logger } from '../logger.ts'
 import { reasonOf } from '../logging/reasonOf.ts'
 import type { TlsFiles, TlsSettings } from './tls.ts'
@@ -23,9 +24,7 @@ export class SelfSignedIdentity implements TlsIdentity {
 
   /** Returns the one for all ports with these settings: each key costs up to a second of CPU. */
   static fallbackFor(files: TlsFiles): SelfSignedIdentity {
-    const identity = SelfSignedIdentity.#all.get(files) ?? new SelfSignedIdentity()
-    SelfSignedIdentity.#all.set(files, identity)
-    return identity
+    return getOrInsert(SelfSignedIdentity.#all, files, () => new SelfSignedIdentity())
   }
 
   current(): Promise<SecureContextOptions> {
