@@ -152,3 +152,11 @@ export function withCallSite(error: ClientError, callSite: Error): ClientError {
 export function isRejection(error: unknown, responseCode: number): error is ClientError {
   return error instanceof ClientError && error.responseCode === responseCode
 }
+
+/** Returns a `catch` handler that turns a ClientError with this code into null. */
+export function nullOnCode(code: ClientErrorCode): (error: unknown) => null {
+  return error => {
+    if (error instanceof ClientError && error.code === code) return null
+    throw error
+  }
+}

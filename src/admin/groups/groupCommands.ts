@@ -1,4 +1,5 @@
-import { anyAddress, ClientError, type ConsumerConnection } from '../../client/index.ts'
+import { anyAddress, type ConsumerConnection } from '../../client/index.ts'
+import { nullOnCode } from '../../client/parts.ts'
 import {
   DLQ_PREFIX,
   GROUP_FIELDS,
@@ -149,9 +150,7 @@ export async function brokerOf(context: WithAdmin, group: string): Promise<strin
   const all = await groupBrokers(context, group)
   if (all.length === 1) return all[0]!
   return fromAny(context, all, async address => {
-    await context.admin.topics.consumerConnection(address, group).catch((error: unknown) => {
-      if (!(error instanceof ClientError && error.code === 'REFUSED')) throw error
-    })
+    await context.admin.topics.consumerConnection(address, group).catch(nullOnCode('REFUSED'))
     return address
   })
 }

@@ -5,7 +5,7 @@ import {
   ResponseCode,
   SystemTopic
 } from '../../protocol/index.ts'
-import { ClientError, refusal } from '../errors.ts'
+import { ClientError, nullOnCode, refusal } from '../errors.ts'
 import { readTopicRoute } from './bodies.ts'
 import { LeaderWatch } from './leaderWatch.ts'
 import type { NameServers } from './nameServers.ts'
@@ -309,7 +309,4 @@ export class RouteCache {
 }
 
 /** Returns null for the error of name servers that still wait for brokers. Throws any other. */
-export function nullIfNotReady(error: unknown): null {
-  if (error instanceof ClientError && error.code === 'NO_LEADER') return null
-  throw error
-}
+export const nullIfNotReady = nullOnCode('NO_LEADER')

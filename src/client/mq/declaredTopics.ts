@@ -9,7 +9,7 @@ import {
 import { explainUnsupported } from '../admin/adminJobs.ts'
 import { isFailoverError, withFailoverRetries } from '../cluster/failoverRetries.ts'
 import { type TopicRoute, withoutReplaced } from '../cluster/route.ts'
-import { ClientError, isRejection } from '../errors.ts'
+import { ClientError, isRejection, nullOnCode } from '../errors.ts'
 import type { ProducerParts } from '../send/producerParts.ts'
 import { TEMPLATE_TOPIC } from '../send/sendRequest.ts'
 import { type AnyTopic, nameOf, type TopicFeatures } from './topic.ts'
@@ -77,9 +77,7 @@ export class DeclaredTopics {
 
   /** Like `declare`, but a consumer may start before its topic exists. */
   async declareIfPossible(topic: AnyTopic): Promise<void> {
-    await this.declare(topic)?.catch((error: unknown) => {
-      if (!(error instanceof ClientError && error.code === 'NO_ROUTE')) throw error
-    })
+    await this.declare(topic)?.catch(nullOnCode('NO_ROUTE'))
   }
 
   /** Tries to create a missing topic in all broker groups, if there are several. Never rejects. */

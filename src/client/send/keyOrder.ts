@@ -1,7 +1,7 @@
 import { withFailoverRetries } from '../cluster/failoverRetries.ts'
 import { type MessageQueue, queueKey } from '../cluster/queue.ts'
 import type { Requester } from '../cluster/requester.ts'
-import { ClientError } from '../errors.ts'
+import { ClientError, nullOnCode } from '../errors.ts'
 import type { Message, PreparedMessage } from '../message/outgoing.ts'
 import { batchBytes, batchParts, resultsOfMembers } from './batch.ts'
 import type { SendOptions } from './producerParts.ts'
@@ -202,10 +202,7 @@ export class KeyOrder {
   /** Resolves to null if the topic is missing, which the send reports. */
   #lookUp({ topic, options }: OrderedSend): Promise<readonly MessageQueue[] | null> {
     const find = (): Promise<readonly MessageQueue[] | null> =>
-      this.#sender.queues(topic, true).catch((error: unknown) => {
-        if (error instanceof ClientError && error.code === 'NO_ROUTE') return null
-        throw error
-      })
+      this.#sender.queues(topic, true).catch(nullOnCode('NO_ROUTE'))
     const { retryWithinMs = this.#retryWithinMs, signal } = options
     return withFailoverRetries(this.#instance, topic, retryWithinMs, find, signal)
   }

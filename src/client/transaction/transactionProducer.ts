@@ -13,7 +13,7 @@ import type { Connection } from '../../remoting/index.ts'
 import { MessageAdmin } from '../admin/adminMessages.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import type { Promised } from '../consume/listener.ts'
-import { asError, badArgument, ClientError, rejectionError } from '../errors.ts'
+import { asError, badArgument, ClientError, nullOnCode, rejectionError } from '../errors.ts'
 import { checkMessage, isDelayed, type Message } from '../message/outgoing.ts'
 import { type ReceivedMessage, readMessages } from '../message/received.ts'
 import { Producer } from '../send/producer.ts'
@@ -321,10 +321,7 @@ export class TransactionProducer extends Producer {
   ): Promise<boolean> {
     const response = await this.instance.caller
       .send(address, command, END_TIMEOUT_MS)
-      .catch((error: unknown) => {
-        if (error instanceof ClientError && error.code === 'TIMEOUT') return null
-        throw error
-      })
+      .catch(nullOnCode('TIMEOUT'))
     if (response === null || response.code === ResponseCode.SUCCESS) return false
     if (!NOT_FOUND.test(response.remark ?? ''))
       throw rejectionError(address, response.code, response.remark)

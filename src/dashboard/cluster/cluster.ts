@@ -1,6 +1,7 @@
 import { z } from 'zod'
 import { availableUpgrade, catchUpText, hasNoSpareVoter } from '../../admin/index.ts'
 import { type BrokerData, ClientError, compareText, type RaftStatus } from '../../client/index.ts'
+import { nullOnCode } from '../../client/parts.ts'
 import { FAILED_STATES, failureResponse } from '../failures.ts'
 import type { ClusterSource } from '../source.ts'
 import { drainResponse, loadDrain } from './drain.ts'
@@ -166,10 +167,7 @@ async function queryMember(
     // RocketMQ's own brokers have no Raft status.
     const [info, raft] = await Promise.all([
       source.runtimeStats(address),
-      source.admin.brokers.raftStatus(address).catch((error: unknown) => {
-        if (error instanceof ClientError && error.code === 'REFUSED') return null
-        throw error
-      })
+      source.admin.brokers.raftStatus(address).catch(nullOnCode('REFUSED'))
     ])
     const problem = raft?.trouble ?? ''
     const state = problem === '' ? 'up' : 'impaired'
