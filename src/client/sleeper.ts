@@ -1,7 +1,5 @@
 import type { Clock, Timer } from '../platform/index.ts'
 
-export { pause } from '../platform/index.ts'
-
 /** A pause that can be ended early. One waiter at a time. */
 export class Sleeper {
   readonly #clock: Clock

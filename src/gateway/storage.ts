@@ -1,6 +1,6 @@
 import { ClientError } from '../client/index.ts'
-import { type Backend, ITSELF, pause, readBody } from '../client/parts.ts'
-import { FairSemaphore, LogThrottle, type MemoryShare, reasonOf } from '../platform/index.ts'
+import { type Backend, ITSELF, readBody } from '../client/parts.ts'
+import { FairSemaphore, LogThrottle, type MemoryShare, pause, reasonOf } from '../platform/index.ts'
 import {
   type BatchAck,
   type CodeOf,

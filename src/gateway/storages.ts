@@ -11,11 +11,10 @@ import {
   GatewayHome,
   ITSELF,
   LEADER_ID,
-  pause,
   publishGroups,
   waitAtMost
 } from '../client/parts.ts'
-import { reasonOf, type Timer } from '../platform/index.ts'
+import { pause, reasonOf, type Timer } from '../platform/index.ts'
 import { ResponseCode } from '../protocol/index.ts'
 import { BrokerGroups, ROUTE_TOPIC } from './brokerGroups.ts'
 import { type Pausable, PauseCause } from './memory/pauses.ts'

@@ -1,3 +1,4 @@
+import { pause } from '../../platform/index.ts'
 import { RequestCode, request, textsOf } from '../../protocol/index.ts'
 import { type Caller, succeeded } from '../cluster/caller.ts'
 import { ClientInstance } from '../cluster/instance.ts'
@@ -11,7 +12,6 @@ import {
 } from '../cluster/route.ts'
 import { ClientError, throwAll } from '../errors.ts'
 import { type ClientOptions, resolveOptions } from '../options.ts'
-import { pause } from '../sleeper.ts'
 import { AccessAdmin } from './adminAccess.ts'
 import { AuthAdmin } from './adminAuth.ts'
 import { BrokerAdmin } from './adminBroker.ts'

@@ -1,8 +1,8 @@
+import { pause } from '../../platform/index.ts'
 import { ResponseCode } from '../../protocol/index.ts'
 import type { Requester } from '../cluster/requester.ts'
 import { Slots } from '../consume/slots.ts'
 import { isRejection } from '../errors.ts'
-import { pause } from '../sleeper.ts'
 
 /** Searches in flight at one broker group. It allows 64 for all clients of a user or host. */
 export const READS_MAX = 32

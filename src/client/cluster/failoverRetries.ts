@@ -1,6 +1,6 @@
+import { pause } from '../../platform/index.ts'
 import { RequestCode, ResponseCode, SystemTopic } from '../../protocol/index.ts'
 import { asError, ClientError } from '../errors.ts'
-import { pause } from '../sleeper.ts'
 import type { Backend } from './requester.ts'
 import { nullIfNotReady } from './routeCache.ts'
 

@@ -1,7 +1,6 @@
-import { backoffMs, type Platform } from '../../platform/index.ts'
+import { backoffMs, type Platform, pause } from '../../platform/index.ts'
 import { ResponseCode } from '../../protocol/index.ts'
 import { isRejection } from '../errors.ts'
-import { pause } from '../sleeper.ts'
 
 /** Brokers name the quota only in their remark. */
 const RATE_QUOTA = /has reached its quota \w+PerSecond=/

@@ -1,3 +1,4 @@
+import { pause } from '../../platform/index.ts'
 import {
   type CodeOf,
   compareText,
@@ -15,7 +16,6 @@ import type { ClientInstance } from '../cluster/instance.ts'
 import { leaderAddress, withoutReplaced } from '../cluster/route.ts'
 import { ClientError, isRejection } from '../errors.ts'
 import type { ReceivedMessage } from '../message/received.ts'
-import { pause } from '../sleeper.ts'
 import type { ResolvedConsumerOptions } from './consumerOptions.ts'
 import { GroupSlots, type SlotFields } from './groupSlots.ts'
 

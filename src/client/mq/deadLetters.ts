@@ -1,3 +1,4 @@
+import { pause } from '../../platform/index.ts'
 import {
   DEAD_LETTER_REASON,
   dlqTopic,
@@ -18,7 +19,6 @@ import type { ResolvedOptions } from '../options.ts'
 import { commitOffset, queryBoundaryOffset, queryOffset } from '../read/offsets.ts'
 import { pull } from '../read/pull.ts'
 import type { Sender } from '../send/sender.ts'
-import { pause } from '../sleeper.ts'
 import { type AnyTopic, nameOf, type OutputOf, valueOrNull } from './topic.ts'
 
 const MESSAGES_PER_PULL = 32

@@ -1,4 +1,4 @@
-import { extended } from '../../platform/index.ts'
+import { extended, pause } from '../../platform/index.ts'
 import {
   MessageProperty,
   MessageSysFlag,
@@ -20,7 +20,6 @@ import { Producer } from '../send/producer.ts'
 import type { ProducerOptions } from '../send/producerOptions.ts'
 import type { SendOptions } from '../send/producerParts.ts'
 import type { SendResult } from '../send/sendRequest.ts'
-import { pause } from '../sleeper.ts'
 
 /** How long END_TRANSACTION is retried without a leader, ms. After that, the broker checks back. */
 const END_WITHIN_MS = 5_000

@@ -1,6 +1,5 @@
-import { pause } from '../../client/parts.ts'
 import type { Peers } from '../../gateway/index.ts'
-import { backoffMs } from '../../platform/index.ts'
+import { backoffMs, pause } from '../../platform/index.ts'
 import type { ReadTopics } from '../delivery/readTopics.ts'
 import type { SessionsHost } from './host.ts'
 import { sourcesOf } from './restore.ts'

@@ -1,5 +1,5 @@
-import { pause } from '../../client/parts.ts'
 import { NO_HOST } from '../../gateway/index.ts'
+import { pause } from '../../platform/index.ts'
 import { destinationOf } from '../publisher.ts'
 import type { SessionsHost } from './host.ts'
 import type { MqttSession } from './session.ts'

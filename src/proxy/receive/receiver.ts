@@ -3,14 +3,13 @@ import {
   accepts,
   isFailoverError,
   type PoppedMessage,
-  pause,
   pop,
   popLite,
   popNotification,
   type Requester,
   type Subscription
 } from '../../client/parts.ts'
-import { type Clock, type MemoryReservation, reasonOf } from '../../platform/index.ts'
+import { type Clock, type MemoryReservation, pause, reasonOf } from '../../platform/index.ts'
 import {
   MessageProperty,
   MessageSysFlag,
