@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { type Disk, type DiskFile, Mutex } from '../platform/index.ts'
-import { jsonOf } from './jsonFile.ts'
+import { tryParseJson } from '../protocol/index.ts'
 
 /** Size at which the file is rotated, bytes. One older file is kept. */
 const FILE_BYTES_MAX = 16 * 1024 * 1024
@@ -88,7 +88,7 @@ export class Audit {
       await file.read(bytes, 0, bytes.length, size - bytes.length)
       // The first line may be incomplete, and so may the last after a power loss.
       for (const line of bytes.toString('utf8').split('\n')) {
-        const entry = auditEntry.safeParse(jsonOf(line))
+        const entry = auditEntry.safeParse(tryParseJson(line))
         if (entry.success) this.#remember(entry.data)
       }
     } finally {

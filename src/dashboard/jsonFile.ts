@@ -30,12 +30,3 @@ export class JsonFile<T> {
     await this.#disk.writeFileAtomic(this.#path, Buffer.from(JSON.stringify(value)))
   }
 }
-
-/** Returns undefined if the text is not JSON. */
-export function jsonOf(text: string): unknown {
-  try {
-    return JSON.parse(text)
-  } catch {
-    return undefined
-  }
-}

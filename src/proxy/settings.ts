@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { validated } from '../gateway/index.ts'
 import { reasonOf } from '../platform/index.ts'
-import { Enforcement, parseLenientJson } from '../protocol/index.ts'
+import { Enforcement, parseLenientJson, tryParseJson } from '../protocol/index.ts'
 
 /** Also accepts a string, as RocketMQ does. */
 const port = z.preprocess(
@@ -27,14 +27,7 @@ const schema = z.object({
    */
   innerClientAuthenticationCredentials: z
     .string()
-    .transform(text => {
-      if (text.trim() === '') return undefined
-      try {
-        return JSON.parse(text) as unknown
-      } catch {
-        return null
-      }
-    })
+    .transform(text => (text.trim() === '' ? undefined : (tryParseJson(text) ?? null)))
     .pipe(
       z
         .object(

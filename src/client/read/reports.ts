@@ -4,7 +4,8 @@ import {
   compareText,
   type HandlerReport,
   RequestCode,
-  ResponseCode
+  ResponseCode,
+  tryParseJson
 } from '../../protocol/index.ts'
 import { isFailoverError } from '../cluster/failoverRetries.ts'
 import type { Requester } from '../cluster/requester.ts'
@@ -149,11 +150,7 @@ export function progressOf({ namespace }: Requester, report: HandlerReport): Pro
 
 /** Returns null for text that is not JSON, which brokers do not validate. */
 export function parseProgress(text: string): unknown {
-  try {
-    return JSON.parse(text)
-  } catch {
-    return null
-  }
+  return tryParseJson(text) ?? null
 }
 
 /** Returns the topic's leaders sorted by broker name, or none if the topic does not exist. */

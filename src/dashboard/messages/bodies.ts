@@ -1,4 +1,4 @@
-import { jsonOf } from '../jsonFile.ts'
+import { tryParseJson } from '../../protocol/index.ts'
 
 /** Bytes of a body that are shown at most. */
 const SHOWN_BYTES_MAX = 65_536
@@ -43,7 +43,7 @@ const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|[,:{}[\]]|[^\s,:{}[\]"]+/g
  * because parsing would make numbers lose digits.
  */
 function indented(json: string): string | null {
-  if (!/^\s*[[{]/.test(json) || jsonOf(json) === undefined) return null
+  if (!/^\s*[[{]/.test(json) || tryParseJson(json) === undefined) return null
   let shown = ''
   let level = 0
   let before = ''

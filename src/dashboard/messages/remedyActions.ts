@@ -2,9 +2,9 @@
 import { isUtf8 } from 'node:buffer'
 import { z } from 'zod'
 import { jobCommands, remedyCommands, trackMessage } from '../../admin/index.ts'
+import { tryParseJson } from '../../protocol/index.ts'
 import { type Action, action, commandLine, labelled, nameField, type Scope } from '../action.ts'
 import { TextError } from '../errors.ts'
-import { jsonOf } from '../jsonFile.ts'
 import type { ClusterSource } from '../source.ts'
 import { messagePath } from '../views/html.ts'
 import { type GroupState, type GroupStates, groupStatesOf } from './groupStates.ts'
@@ -190,7 +190,8 @@ const correctMessage = messageAction({
   }),
   effect: async ({ body, ...named }, scope) => {
     const isBroken =
-      jsonOf(await bodyOf(scope.source, named)) !== undefined && jsonOf(body) === undefined
+      tryParseJson(await bodyOf(scope.source, named)) !== undefined &&
+      tryParseJson(body) === undefined
     return [
       ...(isBroken
         ? [scope.translate('Careful: the old body is JSON, and the new one is not.')]

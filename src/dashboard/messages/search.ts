@@ -6,8 +6,7 @@ import {
   type ReceivedMessage,
   subscribeQueues
 } from '../../client/index.ts'
-import { DEAD_LETTER_REASON } from '../../protocol/index.ts'
-import { jsonOf } from '../jsonFile.ts'
+import { DEAD_LETTER_REASON, tryParseJson } from '../../protocol/index.ts'
 import { type PageQuery, timeOf } from '../page.ts'
 import type { BodyReader } from '../schemas/bodyReader.ts'
 import type { ClusterSource } from '../source.ts'
@@ -124,7 +123,7 @@ function pairOf(text: string): [name: string, value: string | null] {
  * for any value.
  */
 function hasValue(body: string, path: string, expected: string | null): boolean {
-  let value = jsonOf(body)
+  let value = tryParseJson(body)
   for (const name of path.split('.')) {
     if (typeof value !== 'object' || value === null || !Object.hasOwn(value, name)) return false
     value = (value as Readonly<Record<string, unknown>>)[name]

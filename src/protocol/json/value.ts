@@ -9,6 +9,15 @@ export class ObjectKeyed {
   readonly entries: [key: JsonValue, value: JsonValue][] = []
 }
 
+/** Returns undefined if the text is not JSON. */
+export function tryParseJson(text: string): unknown {
+  try {
+    return JSON.parse(text)
+  } catch {
+    return undefined
+  }
+}
+
 /** Deeper nesting is rejected. No body of the protocol has more than about ten levels. */
 export const JSON_DEPTH_MAX = 64
 
