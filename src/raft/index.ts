@@ -5,6 +5,7 @@ export {
   Rank,
   type RankReasons
 } from './core/index.ts'
+export type { RaftLog } from './log/diskLog.ts'
 export { ifDamaged, UnusableLogError } from './log/errors.ts'
 export type { SegmentInfo, VerifiedRange } from './log/index.ts'
 export {
@@ -37,7 +38,6 @@ export {
   pendingInstall,
   STATE_NAME
 } from './log/index.ts'
-export type { RaftLog } from './log/raftLog.ts'
 export {
   inspectLog,
   type LogInspection,

@@ -56,7 +56,6 @@ import type {
   Message,
   NodeId,
   PeerStatus,
-  RaftCore,
   RaftCoreOptions,
   Rank,
   RoleName,
@@ -73,8 +72,10 @@ import {
   voteSaved
 } from './votes.ts'
 
-/** One node's consensus state machine: events in, effects out, no I/O. */
-export class Raft implements RaftCore {
+/**
+ * One node's consensus state machine: events in, effects out, no I/O. Its first event is `start`.
+ */
+export class Raft {
   readonly #s: RaftState
   readonly #self: RaftCoreOptions['peers'][number]
 
@@ -86,6 +87,10 @@ export class Raft implements RaftCore {
     this.#s = state
   }
 
+  /**
+   * Handles one event deterministically. Never throws because of a peer's input, only if the driver
+   * breaks this contract. The list is valid until the next call; execute it in order before that.
+   */
   step(event: Event): readonly Effect[] {
     const s = this.#s
     s.beginStep()
@@ -363,10 +368,15 @@ export class Raft implements RaftCore {
     if (s.role.kind === 'leader') transferIfDegraded(s, s.role)
   }
 
+  /** Returns this node's fields for Hello and HelloReply. */
   hello(): HelloFacts {
     return helloOf(this.#s, this.#self)
   }
 
+  /**
+   * Returns false if a connection with this Hello must be closed. Call it for every connection, in
+   * both directions, after `configurationChanged`.
+   */
   keepsConnection(hello: HelloFacts): boolean {
     return keepsConnection(this.#s, hello)
   }
@@ -383,22 +393,27 @@ export class Raft implements RaftCore {
     return this.#s.leaderId
   }
 
+  /** A leader whose own entry is committed and applied accepts proposals (R-E9). */
   get ready(): boolean {
     return this.#s.role.kind === 'leader' && this.#s.role.ready
   }
 
+  /** The current election timeout, which adapts to gaps in contact (R-E14). */
   get electionTimeoutMs(): number {
     return this.#s.electionTimeout.ticks * this.#s.tickMs
   }
 
+  /** Returns how long the member remains excluded as preferred leader (R-T3); 0 if it is not. */
   backoffMsOf(id: NodeId): number {
     return this.#s.backoff.remainingTicks(id, this.#s.nowTick) * this.#s.tickMs
   }
 
+  /** Whether a `tick` of this count may begin a transfer. */
   mayHandOverIn(ticks: number): boolean {
     return this.#s.role.kind === 'leader' && isTransferDue(this.#s, this.#s.role, ticks)
   }
 
+  /** Whether this leader rejects proposals because a transfer is in progress. */
   get isHandingOver(): boolean {
     return this.#s.role.kind === 'leader' && this.#s.role.transfer !== null
   }
@@ -407,6 +422,7 @@ export class Raft implements RaftCore {
     return this.#s.commitIndex
   }
 
+  /** The commit index that this follower's leader has announced; otherwise 0. */
   get leaderCommit(): number {
     return this.#s.role.kind === 'follower' ? this.#s.role.leaderCommit : 0
   }
@@ -415,6 +431,7 @@ export class Raft implements RaftCore {
     return this.#s.rank
   }
 
+  /** Whether this node follows a leader whose rank is `unfit`. */
   get leaderUnfit(): boolean {
     const { role } = this.#s
     return role.kind === 'follower' && role.leaderUnfit
@@ -432,6 +449,7 @@ export class Raft implements RaftCore {
     return this.#s.log.lastTerm
   }
 
+  /** Durable under the flush mode. */
   get durableIndex(): number {
     return this.#s.log.durableIndex
   }
@@ -444,22 +462,36 @@ export class Raft implements RaftCore {
     return this.#s.damaged
   }
 
+  /** Whether the replay may continue without its next entry (R-D14). */
   get maySkipNext(): boolean {
     return maySkipNext(this.#s)
   }
 
+  /**
+   * Applying has stopped, because the entries that the state lacks are trimmed here. Ends with a
+   * switch to a snapshot.
+   */
   get lacksState(): boolean {
     return this.#s.lacksState
   }
 
+  /** Whether this node lacks the snapshot's last entry, an intact log up to it, or its state. */
   needsSnapshot(snapshot: SnapshotFacts): boolean {
     return this.#s.role.kind !== 'stopped' && isNeeded(this.#s, snapshot)
   }
 
+  /**
+   * The current configuration: the newest in the log, committed or not (R-M3). null if this node
+   * belongs to no group yet.
+   */
   get configuration(): Configuration | null {
     return this.#s.configuration
   }
 
+  /**
+   * Returns the configuration that was in effect when `index` was the last entry, and the index of
+   * its own entry (0 for the bootstrap members); null if unknown.
+   */
   configurationAt(index: number): { index: number; configuration: Configuration } | null {
     const { log, configuration } = this.#s
     const known = log.configurations.findLast(at => at.index <= index)
@@ -469,10 +501,12 @@ export class Raft implements RaftCore {
       : { index: 0, configuration }
   }
 
+  /** The newest configuration that is known to be committed; null if none is. */
   get committedConfiguration(): Configuration | null {
     return this.#s.committedConfiguration?.configuration ?? null
   }
 
+  /** Members to connect to: those of all configurations that may still take effect, newest last. */
   get possibleMembers(): readonly Member[] {
     return this.#s.possibleMembers
   }
@@ -481,6 +515,7 @@ export class Raft implements RaftCore {
     return this.#s.membership
   }
 
+  /** The voters that lack the last committed entry; empty during a transfer, and on a follower. */
   votersBehindCommit(): NodeId[] {
     const { role, commitIndex } = this.#s
     const ids: NodeId[] = []
@@ -490,6 +525,7 @@ export class Raft implements RaftCore {
     return ids
   }
 
+  /** One for each other member while this node leads, else empty. */
   peerStatuses(): PeerStatus[] {
     const s = this.#s
     if (s.role.kind !== 'leader') return []

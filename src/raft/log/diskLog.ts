@@ -7,7 +7,6 @@ import { storedConfiguration } from './metadata/configurations.ts'
 import { assertKeepsVote } from './metadata/hardState.ts'
 import { WatermarkSaver } from './metadata/watermark.ts'
 import { Preallocator } from './preallocator.ts'
-import type { LogListener, RaftLog } from './raftLog.ts'
 import { ReadableLog } from './readableLog.ts'
 import { assertContinuesLog } from './recovery/continuity.ts'
 import { FileNames } from './repair/fileNames.ts'
@@ -17,14 +16,27 @@ import type { Segment } from './segments.ts'
 import { SegmentWriter } from './segmentWriter.ts'
 import { reportShortage } from './shortage.ts'
 import { StorageQueue, type TruncateOperation } from './storageQueue.ts'
-import type { Fault, HardStatePatch, LogOptions, LogStatistics, WriteDone } from './types.ts'
+import type {
+  Fault,
+  HardStatePatch,
+  LogListener,
+  LogOptions,
+  LogStatistics,
+  WriteDone
+} from './types.ts'
 
 /** Duration from which a single operation is worth an operator's attention, ms. */
 const HUNG_MS = 3_000
 
+/** The on-disk log, with a single writer, without the members that only its own parts use. */
+export type RaftLog = Readonly<Omit<DiskLog, Internal>>
+type Internal = 'segmentFiles' | 'units' | 'tail' | 'truncations' | 'fail' | 'repaired'
+
 /** The on-disk log. `openLog` creates it from the result of recovery. */
-export class DiskLog extends ReadableLog implements RaftLog {
+export class DiskLog extends ReadableLog {
+  /** End of the last committed entry. */
   committedPosition: number
+  /** Last entry that was synced (R-D5). */
   syncedIndex: number
   /** Invariant: released <= commitIndex <= lastIndex. Neither decreases. */
   commitIndex: number
@@ -102,28 +114,43 @@ export class DiskLog extends ReadableLog implements RaftLog {
     this.#preallocator.wake()
   }
 
+  /** Bytes of appended entries whose write has not returned. */
   get queuedBytes(): number {
     return this.#queue.queuedBytes
   }
 
+  /** The error for which writes of the log or of its index wait; null if they do not. */
   get shortage(): Error | null {
     return this.#shortage ?? this.units.writeError
   }
 
+  /**
+   * Fails the log (R-D8) if its hard state or its last segment was deleted, moved or replaced. The
+   * missing entries of an older segment count as damaged. Rejects with the disk's error.
+   */
   async checkFiles(): Promise<void> {
     if (!this.isClosed) await this.#fileNames.check()
   }
 
+  /** Must be called once, before anything else. */
   listen(listener: LogListener): void {
     this.#listener = listener
   }
 
+  /**
+   * Resolves once the hard state is on disk. Waiting saves are merged into one write. Rejects
+   * after a failure (R-D8), and if the patch lowers the term or changes the vote of a term.
+   */
   async saveHardState(patch: HardStatePatch): Promise<void> {
     this.assertWritable()
     assertKeepsVote(this.hardState, patch)
     await this.files.hardState.update({ ...patch, commit: this.#commitOnDisk })
   }
 
+  /**
+   * Saves the boot id, because the node is neither recovering nor damaged any more. Rejects while
+   * there are blocking faults.
+   */
   async markIntact(): Promise<void> {
     this.assertWritable()
     if (this.faults.firstBlocking !== null) {
@@ -135,6 +162,12 @@ export class DiskLog extends ReadableLog implements RaftLog {
     await this.files.hardState.update({ recovering: false, bootId: this.#options.bootId })
   }
 
+  /**
+   * Appends entries, which must continue the log; throws if index, position or CRC chain do not.
+   * They enter the tail cache immediately, and are written in one batch with all queued entries
+   * once the previous write has returned. A leader's stay in the page cache, for consumers that
+   * lag.
+   */
   append(entries: readonly Entry[], writeSeq: number, isLeader = false): void {
     this.assertWritable()
     this.segmentFiles.cachesAppends = isLeader
@@ -157,6 +190,12 @@ export class DiskLog extends ReadableLog implements RaftLog {
     if (entries.length > 0) this.#queue.write(entries, writeSeq)
   }
 
+  /**
+   * Removes the entries from `fromIndex` on: from memory immediately, from disk in queue order
+   * (R-L5). With `dropsUnverified` some may have been acknowledged: the hard state first records
+   * that the node is recovering (R-D6), and their configurations are kept. `truncation` is passed
+   * if the index was already truncated. Throws for committed or released entries.
+   */
   truncate(
     fromIndex: number,
     writeSeq: number,
@@ -206,6 +245,7 @@ export class DiskLog extends ReadableLog implements RaftLog {
     return Math.min(this.commitIndex, this.writtenIndex)
   }
 
+  /** Raises the commit index, which is saved periodically and bounds `truncate`. */
   commitTo(index: number): void {
     if (index > this.lastIndex) {
       throw new Error(`commit index ${index} is beyond the last entry ${this.lastIndex}`)
@@ -217,6 +257,7 @@ export class DiskLog extends ReadableLog implements RaftLog {
     this.#watermark.moved(this.syncedIndex, this.#commitOnDisk)
   }
 
+  /** Entries up to `index` were applied and may leave the tail cache. */
   release(index: number): void {
     if (index > this.commitIndex) {
       throw new Error(`entry ${index} is released, committed is ${this.commitIndex}`)
@@ -226,10 +267,17 @@ export class DiskLog extends ReadableLog implements RaftLog {
     this.#evict()
   }
 
+  /**
+   * Writes a damaged entry back in place and syncs it. Rejects with RepairError if the bytes are
+   * not that entry.
+   */
   writeRepair(index: number, bytes: Buffer): Promise<void> {
     return this.#repairer.write(index, bytes)
   }
 
+  /**
+   * Removes whole segments below `position`, where entry `index` begins. Saves the new start first.
+   */
   trimPrefix(index: number, position: number): Promise<void> {
     const trim = this.#trims.then(() => this.#trim(index, position))
     this.#trims = trim.catch(() => {})
@@ -266,6 +314,7 @@ export class DiskLog extends ReadableLog implements RaftLog {
     await this.units.trimBefore(index)
   }
 
+  /** Whether trimmed segments still take space: they are deleted gradually. */
   get isFreeing(): boolean {
     return this.#preallocator.isFreeing
   }
@@ -274,6 +323,10 @@ export class DiskLog extends ReadableLog implements RaftLog {
     return logStatistics(this.#writer, this.#queue.queuedBytes, this.files.hardState, this.tail)
   }
 
+  /**
+   * Returns the duration of the last write or sync, or the age of the oldest running one if that is
+   * longer (R-D9).
+   */
   latencyMs(): number {
     const { writes, syncs } = this.#writer
     const { latency: saves } = this.files.hardState
@@ -282,6 +335,7 @@ export class DiskLog extends ReadableLog implements RaftLog {
     return Math.max(writes.currentMs(sinceMs), syncs.currentMs(sinceMs), saves.currentMs(sinceMs))
   }
 
+  /** Like `latencyMs` for operators: a single slow operation counts only if it takes seconds. */
   sustainedLatencyMs(): number {
     const { writes, syncs } = this.#writer
     const currentMs = this.latencyMs()
@@ -289,6 +343,10 @@ export class DiskLog extends ReadableLog implements RaftLog {
     return Math.floor(Math.max(writes.sustainedMs, syncs.sustainedMs, hungMs))
   }
 
+  /**
+   * Waits for pending writes and closes the log. With `orderly`, syncs it and saves the watermark
+   * and, if the log is intact, the clean flag.
+   */
   async close(options: { orderly: boolean }): Promise<void> {
     if (this.isClosed) return
     // Each step below may wait for a save. Without the last one, the next start is as after a kill.
@@ -397,6 +455,7 @@ export class DiskLog extends ReadableLog implements RaftLog {
     this.#listener?.diskFull(shortage !== null)
   }
 
+  /** Records a fault, as if a read had found it. */
   damaged(fault: Fault): void {
     if (!this.faults.has(fault.index - 1))
       this.#options.logger.error('LMQ1028: Found a damaged entry', { ...fault })

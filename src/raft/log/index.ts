@@ -1,3 +1,4 @@
+export type { RaftLog } from './diskLog.ts'
 export {
   assertOwnHeader,
   BLANK_HEADER_BYTES,
@@ -27,7 +28,6 @@ export {
   TrimmedError,
   UnusableLogError
 } from './errors.ts'
-export type { RaftLog } from './raftLog.ts'
 export { openLog, UNITS_PER_INDEX_FILE } from './recovery/open.ts'
 export { type LostEntries, locationOfFault } from './repair/lostEntries.ts'
 export { causeOfFailure, FREE_INODES_MIN, isShortage } from './shortage.ts'

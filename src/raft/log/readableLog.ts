@@ -20,22 +20,33 @@ import { SnapshotAccess } from './snapshots/shipping.ts'
 import { TailCache } from './tailCache.ts'
 import type { Fault, HardState, LogOptions, Recovery, SegmentInfo, VerifiedRange } from './types.ts'
 
-/** The read side of a log, from memory or disk. RaftLog documents the members. */
+/** The read side of a log, from memory or disk. */
 export abstract class ReadableLog {
   readonly recovery: Recovery
+  /** Updated by the core that runs on this log or, without one, by the log itself. */
   readonly index: LogIndex
+  /** Damaged entries found at the start or by reads since. */
   readonly faults: Faults
   readonly segmentFiles: Segments
   readonly units: IndexFile
   readonly tail: TailCache
+  /** For snapshots. */
   readonly shipping: SnapshotAccess
-  /** Configurations found at the start. */
+  /** Configuration entries found at the start. Later ones are not added. */
   known: KnownConfigurations = { inLog: [], lost: [] }
+  /**
+   * An empty log has index 0, term 0, position `start.position` and CRC 0. `append` and `truncate`
+   * change these immediately. `index` may be ahead until the core's last step has been executed.
+   */
   lastIndex: number
   lastTerm: number
   lastHeaderCrc: number
   lastTimeMs: number
+  /**
+   * End of the last entry. The next one begins at `positionAfter(endPosition, size, segmentBytes)`.
+   */
   endPosition: number
+  /** Last entry that the segments have, durable under the flush mode. */
   writtenIndex: number
   /** Number of truncations so far, for the reader. */
   truncations = 0
@@ -74,6 +85,7 @@ export abstract class ReadableLog {
     return this.files.hardState.state as StoredState
   }
 
+  /** Index of the first entry in the log, or of the next one if it is empty. */
   get firstIndex(): number {
     return this.hardState.start.index + 1
   }
@@ -82,6 +94,7 @@ export abstract class ReadableLog {
     return this.hardState.start.position
   }
 
+  /** See LogReader. */
   get cachedPosition(): number {
     return this.tail.entry(this.tail.first)?.position ?? this.endPosition
   }
@@ -90,14 +103,27 @@ export abstract class ReadableLog {
     return this.segmentFiles.infos(this.endPosition)
   }
 
+  /**
+   * Returns an entry from the tail cache, or null. Its bytes are valid until the current call
+   * returns, unless their block is held.
+   */
   entryAt(index: number): Entry | null {
     return this.tail.entry(index)
   }
 
+  /**
+   * Returns entries from `fromIndex` on that fit into `maxBytes`, at least one; null if the first
+   * is not in memory. Their bytes are valid as with `entryAt`.
+   */
   recentEntries(fromIndex: number, maxBytes: number): Entry[] | null {
     return this.tail.entriesFrom(fromIndex, maxBytes)
   }
 
+  /**
+   * Reads entries from memory or disk and verifies their CRCs. Empty beyond the last entry; ends
+   * before a fault. Rejects with DamagedEntryError if `fromIndex` itself is damaged, with
+   * TrimmedError below the first entry.
+   */
   async readEntries(fromIndex: number, maxBytes: number): Promise<Entry[]> {
     if (fromIndex > this.lastIndex) return []
     const recent = this.recentEntries(fromIndex, maxBytes)
@@ -109,10 +135,15 @@ export abstract class ReadableLog {
     return [...(await this.reader.entriesFrom(fromIndex, maxBytes))]
   }
 
+  /**
+   * Returns the term of an entry or of the one before the log's start; 0 outside of the log, null
+   * for a damaged entry of unknown term.
+   */
   termAt(index: number): number | null {
     return this.faults.get(index)?.term === null ? null : this.index.terms.termAt(index)
   }
 
+  /** Resolves to null if the entry is not in the log or its CRC is unknown. */
   async headerCrcAt(index: number): Promise<number | null> {
     const { start } = this.hardState
     if (index === start.index) return start.headerCrc
@@ -127,18 +158,22 @@ export abstract class ReadableLog {
     }
   }
 
+  /** See LogReader. */
   peek(position: number, lengthBytes: number, hold = false): Buffer | null {
     return this.reader.peek(position, lengthBytes, hold)
   }
 
+  /** Reads from memory or disk and verifies the whole entry's CRC. Rejects like `readEntries`. */
   read(position: number, lengthBytes: number, hold = false): Promise<Buffer> {
     return this.reader.bytes(position, lengthBytes, hold)
   }
 
+  /** See LogReader. */
   readSpans(segmentPosition: number, read: SpanRead): Promise<SpanResult> {
     return this.#withFileAt(segmentPosition, file => readSpans(file, read))
   }
 
+  /** See LogReader. */
   async prefetch(position: number, length: number): Promise<void> {
     const inSegment = position % this.segmentFiles.segmentBytes
     // The reads that follow meet the same error.
@@ -160,15 +195,21 @@ export abstract class ReadableLog {
     }
   }
 
+  /** See LogReader. */
   awaitingRepair<T>(read: () => Promise<T>, timeoutMs: number): Promise<T> {
     return this.waits.awaitingRepair(read, timeoutMs)
   }
 
+  /** Resolves to the index of the entry at `position`. Rejects like `readEntries`. */
   async indexAt(position: number): Promise<number> {
     this.assertOpen()
     return (await this.reader.locateAt(position)).index
   }
 
+  /**
+   * See RaftNode.verify. Covers written entries only, and not the first ones of a log that is being
+   * trimmed.
+   */
   verify(
     fromIndex: number,
     maxBytes: number,

@@ -189,3 +189,30 @@ export interface LogOptions {
   /** Position at which a new log begins, a multiple of `segmentBytes`. Default 0. */
   readonly firstPosition?: number | undefined
 }
+
+/** Events of the log. Never called from inside `append` or `truncate`. */
+export interface LogListener {
+  /**
+   * The entries may be acknowledged and counted: they are on disk with SYNC_FLUSH, in the page
+   * cache with ASYNC_FLUSH. A truncation is reported with its writeSeq and the index before it.
+   */
+  written(done: WriteDone): void
+  /**
+   * The log is on disk up to `index`, regardless of the flush mode (R-D5). May decrease after a
+   * truncation.
+   */
+  synced(index: number): void
+  /** R-D8: the log accepts no more writes and must be closed. Called once. */
+  failed(operation: 'write' | 'sync' | 'hardState' | 'cut', error: Error): void
+  /**
+   * A write failed for lack of space and is retried until there is some; then this is called with
+   * false.
+   */
+  diskFull(full: boolean): void
+  /** A read found a damaged entry. */
+  damaged(fault: Fault): void
+  /** `writeRepair` has written this entry. */
+  repaired?(index: number): void
+  /** The log starts with `firstIndex` from now on. */
+  trimmed?(firstIndex: number): void
+}

@@ -1,5 +1,5 @@
 import { type Logger, withTls } from '../../platform/index.ts'
-import type { Event, RaftCore } from '../core/index.ts'
+import type { Event, Raft } from '../core/index.ts'
 import type { Entry, RaftLog } from '../log/index.ts'
 import type { RaftOptions } from '../types.ts'
 import {
@@ -41,7 +41,7 @@ const NO_ENTRIES: readonly Entry[] = []
  * are executed in order before the next, and messages are sent when the queue is empty.
  */
 export class Driver {
-  readonly core: RaftCore
+  readonly core: Raft
   readonly log: RaftLog
   readonly transport: Transport
   readonly applier: Applier

@@ -1,4 +1,4 @@
-import type { Effect, RaftCore, SnapshotFacts } from '../core/index.ts'
+import type { Effect, Raft, SnapshotFacts } from '../core/index.ts'
 import type { Entry, Manifest, RaftLog } from '../log/index.ts'
 import type { ProposalSource, RaftOptions, RaftTimings, SavedState } from '../types.ts'
 
@@ -44,7 +44,7 @@ export interface DriverHost {
 export interface DriverParts {
   options: RaftOptions
   timings: RaftTimings
-  core: RaftCore
+  core: Raft
   log: RaftLog
   source: ProposalSource
   host: DriverHost

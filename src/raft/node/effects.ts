@@ -1,5 +1,5 @@
 import type { Logger } from '../../platform/index.ts'
-import type { Effect, Event, RaftCore } from '../core/index.ts'
+import type { Effect, Event, Raft } from '../core/index.ts'
 import type { Entry, RaftLog } from '../log/index.ts'
 import type { RaftOptions } from '../types.ts'
 import type { HandshakeRejection } from '../wire/index.ts'
@@ -24,7 +24,7 @@ const QUEUED_ENTRIES_MAX = 16_384
 export interface EffectParts {
   readonly options: RaftOptions
   readonly host: DriverHost
-  readonly core: RaftCore
+  readonly core: Raft
   readonly log: RaftLog
   readonly transport: Transport
   readonly applier: Applier

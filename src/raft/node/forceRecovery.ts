@@ -1,9 +1,9 @@
-import type { RaftCore } from '../core/index.ts'
+import type { Raft } from '../core/index.ts'
 import type { ChangeResult } from '../types.ts'
 
 /** Returns why this node cannot recover without the given voters (R-D6w), or null if it can. */
 export function forceRecoveryRejection(
-  core: RaftCore,
+  core: Raft,
   { selfId, leaderId }: { selfId: string; leaderId: string | null },
   withoutIds: readonly string[]
 ): ChangeResult | null {

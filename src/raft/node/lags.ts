@@ -1,5 +1,5 @@
 import type { Clock } from '../../platform/index.ts'
-import type { PeerStatus, RaftCore } from '../core/index.ts'
+import type { PeerStatus, Raft } from '../core/index.ts'
 import type { RaftLog } from '../log/index.ts'
 import type { CatchUpStatus } from '../types.ts'
 import { endOf } from './replication.ts'
@@ -29,7 +29,7 @@ interface Lag {
 /** Determines which members could not take part in a commit now, and when they will. */
 export class Lags {
   readonly #clock: Clock
-  readonly #core: RaftCore
+  readonly #core: Raft
   readonly #log: RaftLog
   readonly #snapshots: Pick<Snapshots, 'positionOf'>
   /** The group's commit indexes, oldest first. */
@@ -38,12 +38,7 @@ export class Lags {
   #lags = new Map<string, Lag>()
   #isMeasuring = false
 
-  constructor(
-    clock: Clock,
-    core: RaftCore,
-    log: RaftLog,
-    snapshots: Pick<Snapshots, 'positionOf'>
-  ) {
+  constructor(clock: Clock, core: Raft, log: RaftLog, snapshots: Pick<Snapshots, 'positionOf'>) {
     this.#clock = clock
     this.#core = core
     this.#log = log

@@ -1,9 +1,9 @@
-import type { RaftCore } from '../core/index.ts'
+import type { Raft } from '../core/index.ts'
 import type { MemberStatus, PeerStatus } from '../types.ts'
 
 /** Returns what keeps this node's group from electing a leader, or from bootstrapping. */
 export function obstacleOf(
-  { recovering, damaged }: RaftCore,
+  { recovering, damaged }: Raft,
   selfId: string,
   members: readonly MemberStatus[],
   peers: readonly PeerStatus[]
@@ -43,7 +43,7 @@ function bootstrapProblem(peers: readonly PeerStatus[]): string | null {
 }
 
 /** Returns what prevents a node from participating fully in the group, or null if nothing does. */
-export function impairmentOf({ damaged, recovering, lacksState }: RaftCore): string | null {
+export function impairmentOf({ damaged, recovering, lacksState }: Raft): string | null {
   if (lacksState) return 'without its state, waits for a snapshot'
   if (damaged) return 'damaged'
   return recovering ? 'recovering' : null

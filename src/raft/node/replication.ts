@@ -1,4 +1,4 @@
-import type { RaftCore } from '../core/index.ts'
+import type { Raft } from '../core/index.ts'
 import { LogError, type RaftLog } from '../log/index.ts'
 import type { FollowerProgress, MemberStatus, Replication, TermPosition } from '../types.ts'
 import type { Transport } from './transport/transport.ts'
@@ -8,7 +8,7 @@ const TERMS_MAX = 1000
 
 /** Returns how far the log was replicated, as positions instead of indexes. */
 export async function replicationOf(
-  core: RaftCore,
+  core: Raft,
   log: RaftLog,
   transport: Transport,
   members: readonly MemberStatus[]

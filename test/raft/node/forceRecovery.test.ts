@@ -1,6 +1,6 @@
 // tier: fast
 import t from 'tap'
-import type { RaftCore } from '../../../src/raft/core/index.ts'
+import type { Raft } from '../../../src/raft/core/index.ts'
 import { forceRecoveryRejection } from '../../../src/raft/node/forceRecovery.ts'
 
 const MEMBERS = ['n0', 'n1', 'n2'].map(id => ({ id, role: 'voter' }))
@@ -8,7 +8,7 @@ const MEMBERS = ['n0', 'n1', 'n2'].map(id => ({ id, role: 'voter' }))
 function rejectionOf(withoutIds: string[], recovering = true, leaderId: string | null = null) {
   const core = { configuration: { members: MEMBERS }, possibleMembers: MEMBERS, recovering }
   const node = { selfId: 'n0', leaderId }
-  return forceRecoveryRejection(core as unknown as RaftCore, node, withoutIds)?.refusal ?? null
+  return forceRecoveryRejection(core as unknown as Raft, node, withoutIds)?.refusal ?? null
 }
 
 t.test(

@@ -1,7 +1,7 @@
 // tier: fast
 import t from 'tap'
 import type { Clock } from '../../../src/platform/index.ts'
-import type { PeerStatus, RaftCore } from '../../../src/raft/core/index.ts'
+import type { PeerStatus, Raft } from '../../../src/raft/core/index.ts'
 import type { RaftLog } from '../../../src/raft/log/index.ts'
 import { Lags } from '../../../src/raft/node/lags.ts'
 
@@ -14,7 +14,7 @@ function leading(given: Partial<PeerStatus>) {
   let nowMs = 0
   const lags = new Lags(
     { monotonicMs: () => nowMs } as Clock,
-    core as unknown as RaftCore,
+    core as unknown as Raft,
     log as unknown as RaftLog,
     { positionOf: () => peer.intactIndex * 100 }
   )

@@ -9,10 +9,10 @@ import {
   readOnlyDisk,
   silentLogger
 } from '../../../platform/index.ts'
+import type { RaftLog } from '../diskLog.ts'
 import { type Entry, EntryKind, isPlaceholder } from '../entry.ts'
 import { HardStateFile, type StoredState } from '../metadata/hardState.ts'
 import { fileName, fileNumber } from '../names.ts'
-import type { RaftLog } from '../raftLog.ts'
 import { RECYCLED_NAME, SPARE_NAME, SPARE_UNFINISHED_NAME } from '../segments.ts'
 import type { Fault, LogOptions, Recovery } from '../types.ts'
 import { openLog } from './open.ts'

@@ -1,3 +1,4 @@
+import type { RaftLog } from '../diskLog.ts'
 import { DiskLog } from '../diskLog.ts'
 import {
   ENTRY_HEADER_BYTES,
@@ -15,7 +16,6 @@ import { ConfigurationFile } from '../metadata/configurationFile.ts'
 import { restoreConfigurations } from '../metadata/configurations.ts'
 import { HARD_STATE_NAME, HardStateFile, type StoredState } from '../metadata/hardState.ts'
 import { fileName, fileNumber, joinPath } from '../names.ts'
-import type { RaftLog } from '../raftLog.ts'
 import { RUN_FAULTS_MAX } from '../repair/verify.ts'
 import { Segment, Segments, SPARE_NAME } from '../segments.ts'
 import { removeCopy } from '../snapshots/copy.ts'

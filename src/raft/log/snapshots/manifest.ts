@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib'
 import type { Configuration, SnapshotFacts } from '../../core/index.ts'
+import type { RaftLog } from '../diskLog.ts'
 import { BLANK_HEADER_BYTES, ENTRY_HEADER_BYTES } from '../entry.ts'
-import type { RaftLog } from '../raftLog.ts'
 import type { LogStart } from '../types.ts'
 
 /**

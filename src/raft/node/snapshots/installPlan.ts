@@ -1,5 +1,5 @@
 import { type Disk, directoryBytes } from '../../../platform/index.ts'
-import type { RaftCore } from '../../core/index.ts'
+import type { Raft } from '../../core/index.ts'
 import { COPY_NAME, type Manifest, manifestBytes, type RaftLog } from '../../log/index.ts'
 import { reserveBytesOf } from '../watch.ts'
 
@@ -15,7 +15,7 @@ export interface Follower {
   readonly disk: Disk
   readonly directory: string
   readonly log: RaftLog
-  readonly core: Pick<RaftCore, 'lacksState' | 'configuration'>
+  readonly core: Pick<Raft, 'lacksState' | 'configuration'>
   derivedBytes(): Promise<number>
 }
 

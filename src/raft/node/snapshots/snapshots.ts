@@ -1,5 +1,5 @@
 import type { Logger } from '../../../platform/index.ts'
-import type { Event, Member, RaftCore, SnapshotFacts } from '../../core/index.ts'
+import type { Event, Member, Raft, SnapshotFacts } from '../../core/index.ts'
 import type { Manifest, RaftLog } from '../../log/index.ts'
 import type { RaftOptions, SavedState, SnapshotProgress } from '../../types.ts'
 import {
@@ -29,19 +29,13 @@ export interface SnapshotsHost {
 
 /** Sends and receives snapshots as the core requests (R-S). */
 export class Snapshots {
-  readonly #core: RaftCore
+  readonly #core: Raft
   readonly #sender: SnapshotSender
   readonly #receiver: SnapshotReceiver
   /** Payload of the newest offer. */
   #offered: { snapshotId: string; payload: Buffer } = { snapshotId: '', payload: NOTHING }
 
-  constructor(
-    options: RaftOptions,
-    logger: Logger,
-    core: RaftCore,
-    log: RaftLog,
-    host: SnapshotsHost
-  ) {
+  constructor(options: RaftOptions, logger: Logger, core: Raft, log: RaftLog, host: SnapshotsHost) {
     const { transport, derivedBytes } = host
     this.#core = core
     const { platform, directory, segmentBytes, selfId } = options

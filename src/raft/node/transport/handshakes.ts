@@ -3,7 +3,7 @@ import {
   type Event,
   type HelloFacts,
   type PeerStatus,
-  type RaftCore,
+  type Raft,
   RejectCode
 } from '../../core/index.ts'
 import type { RaftLog } from '../../log/index.ts'
@@ -34,7 +34,7 @@ export class Handshakes {
   /** Size of this node's disk; 0 if unknown. */
   diskBytes = 0
   readonly #options: RaftOptions
-  readonly #core: RaftCore
+  readonly #core: Raft
   readonly #submitHello: (event: Event) => HandshakeRejection | null
   readonly #addressChanged: (peerId: string) => void
   readonly #brokerAddresses = new Map<string, string>()
@@ -52,7 +52,7 @@ export class Handshakes {
   /** `submitHello` passes a Hello to the core and returns its rejection; null if it is accepted. */
   constructor(
     options: RaftOptions,
-    core: RaftCore,
+    core: Raft,
     submitHello: (event: Event) => HandshakeRejection | null,
     addressChanged: (peerId: string) => void
   ) {
@@ -226,25 +226,7 @@ export class Handshakes {
 const ROLE_NAMES = ['none', 'learner', 'voter'] as const
 
 export function factsOf(hello: Hello): HelloFacts {
-  const { nodeId, nodeUid, clusterId, incarnation, term, lastIndex, lastTerm } = hello
-  const { logStart, empty, recovering, configurationVersion, memberRole } = hello
-  const { raftAddress, brokerAddress } = hello
-  return {
-    nodeId,
-    nodeUid,
-    clusterId,
-    incarnation,
-    term,
-    lastIndex,
-    lastTerm,
-    logStart,
-    empty,
-    recovering,
-    configurationVersion,
-    memberRole: ROLE_NAMES[memberRole] ?? 'none',
-    raftAddress,
-    brokerAddress
-  }
+  return { ...hello, memberRole: ROLE_NAMES[hello.memberRole] ?? 'none' }
 }
 
 /** Rejects versions before 0.5.0, which cannot apply a log at feature level 4. */

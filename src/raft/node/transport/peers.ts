@@ -1,5 +1,5 @@
 import type { Logger } from '../../../platform/index.ts'
-import type { Member, RaftCore } from '../../core/index.ts'
+import type { Member, Raft } from '../../core/index.ts'
 import type { RaftOptions, RaftPeer } from '../../types.ts'
 import { GroupClock } from '../clocks/groupClock.ts'
 import { factsOf } from './handshakes.ts'
@@ -13,7 +13,7 @@ import type { Transport } from './transport.ts'
  * snapshot, which may have become a member while this node was down.
  */
 function peersOf(
-  core: RaftCore,
+  core: Raft,
   { peers, selfId }: RaftOptions,
   snapshotSource: Member | null
 ): PeerAddresses[] {
@@ -38,7 +38,7 @@ function peersOf(
 
 /** Connects to the current members. Returns the peers whose connection was closed as a result. */
 export function connectPeers(
-  core: RaftCore,
+  core: Raft,
   options: RaftOptions,
   transport: Transport,
   snapshotSource: Member | null
@@ -50,7 +50,7 @@ export function connectPeers(
 
 /** Creates the group clock from this node and the voters that `transport` connects it to. */
 export function groupClock(
-  core: RaftCore,
+  core: Raft,
   { platform, peers, selfId }: RaftOptions,
   transport: Transport
 ): GroupClock {
