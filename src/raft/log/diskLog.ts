@@ -419,7 +419,7 @@ export class DiskLog extends ReadableLog {
       throw new Error(`invariant violated: synced entry ${index} is written`)
     if (index > this.syncedIndex) this.syncedIndex = index
     this.#watermark.moved(this.syncedIndex, this.#commitOnDisk)
-    this.#listener?.synced(this.syncedIndex)
+    this.#listener?.synced?.(this.syncedIndex)
   }
 
   async #beforeTruncate(operation: TruncateOperation): Promise<void> {

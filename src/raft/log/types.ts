@@ -201,7 +201,7 @@ export interface LogListener {
    * The log is on disk up to `index`, regardless of the flush mode (R-D5). May decrease after a
    * truncation.
    */
-  synced(index: number): void
+  synced?(index: number): void
   /** R-D8: the log accepts no more writes and must be closed. Called once. */
   failed(operation: 'write' | 'sync' | 'hardState' | 'cut', error: Error): void
   /**

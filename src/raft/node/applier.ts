@@ -131,18 +131,17 @@ export class Applier {
 
   #pause(): void {
     this.#busy = true
-    this.#clock.atTickEnd(() => {
-      this.#busy = false
-      this.pump()
-    })
+    this.#clock.atTickEnd(this.#resume)
   }
 
   #wait(): void {
     this.#busy = true
-    this.#clock.after(WAIT_MS, () => {
-      this.#busy = false
-      this.pump()
-    })
+    this.#clock.after(WAIT_MS, this.#resume)
+  }
+
+  readonly #resume = (): void => {
+    this.#busy = false
+    this.pump()
   }
 
   #readNext(): void {

@@ -1,4 +1,5 @@
 import type { Clock } from '../../platform/index.ts'
+import type { Effect } from '../core/index.ts'
 import {
   DamagedEntryError,
   type Entry,
@@ -15,13 +16,7 @@ const SLOW_FRACTION = 0.5
 /** Delay before retrying a read that failed for lack of descriptors or memory. */
 const SHORTAGE_PAUSE_MS = 250
 
-export interface ReadRequest {
-  peer: string
-  requestId: number
-  firstIndex: number
-  lastIndex: number
-  maxBytes: number
-}
+export type ReadRequest = Omit<Extract<Effect, { kind: 'readEntries' }>, 'kind'>
 
 export interface CatchUpHost {
   /** `entries` is empty if they could not be read. */

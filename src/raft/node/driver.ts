@@ -1,7 +1,7 @@
 import { type Logger, withTls } from '../../platform/index.ts'
-import type { Event, Raft } from '../core/index.ts'
+import { type Event, type Raft, Rank } from '../core/index.ts'
 import type { Entry, RaftLog } from '../log/index.ts'
-import type { RaftOptions } from '../types.ts'
+import type { RaftOptions, StateMachine } from '../types.ts'
 import {
   decodeMessage,
   type Frame,
@@ -31,7 +31,6 @@ import { SharedSecret } from './transport/sharedSecret.ts'
 import { Transport } from './transport/transport.ts'
 import { DiskWatch } from './watch.ts'
 
-const DISK_REJECT_RATIO = 0.9
 /** A connection is closed after this many silent election timeouts or ping periods. */
 const PEER_TIMEOUT_FACTOR = 3
 const NO_ENTRIES: readonly Entry[] = []
@@ -55,6 +54,7 @@ export class Driver {
   readonly options: RaftOptions
   readonly host: DriverHost
   readonly catchUp: CatchUp
+  readonly #machine: StateMachine
   readonly #effects: Effects
   readonly #logger: Logger
   readonly #ticker: Ticker
@@ -68,7 +68,7 @@ export class Driver {
   #ended = false
 
   constructor(parts: DriverParts) {
-    const { options, timings, core, log, source, host } = parts
+    const { options, timings, core, log, machine, host } = parts
     const { platform, logger, selfId, peers, tls } = options
     const { port } = peers.find(peer => peer.id === selfId)!
     this.core = core
@@ -76,6 +76,7 @@ export class Driver {
     this.options = options
     this.#logger = logger
     this.host = host
+    this.#machine = machine
     this.#peerTimeoutMinMs =
       PEER_TIMEOUT_FACTOR * Math.max(PING_PERIOD_MS, timings.electionTimeoutMs)
     this.handshakes = new Handshakes(
@@ -101,18 +102,11 @@ export class Driver {
     this.applier = new Applier(log, platform.clock, options.appliedIndex, {
       apply: entries => this.#apply(entries),
       applied: (index, lagBytes) => this.#applied(index, lagBytes),
-      mustWait: host.mustWait,
+      mustWait: () => machine.mustWait?.() === true,
       stateIndex: options.stateIndex,
       failed: error => this.end(`reading committed entries failed: ${error.message}`)
     })
-    this.proposer = new Proposer(
-      source,
-      log,
-      platform.clock,
-      this.entryClock,
-      options.segmentBytes,
-      () => this.run()
-    )
+    this.proposer = new Proposer(parts, this.entryClock, () => this.run())
     this.reads = new Reads(platform.clock, id => this.deliver({ kind: 'readIndex', id }))
     this.commits = new CommitLatencyTracker(platform.clock)
     this.catchUp = new CatchUp(log, platform.clock, {
@@ -126,22 +120,21 @@ export class Driver {
         ),
       commitsAreSlow: () => this.commits.slow
     })
-    this.snapshots = new Snapshots(options, logger, core, log, {
+    this.snapshots = new Snapshots(options, core, log, {
       deliver: event => this.deliver(event),
       transport: this.transport,
       commitsAreSlow: () => this.commits.slow,
       discard: host.discard,
-      derivedBytes: host.derivedBytes,
-      saveState: host.saveState
+      machine
     })
-    this.lags = new Lags(platform.clock, core, log, this.snapshots)
+    this.lags = new Lags(platform.clock, core, log, this.snapshots.sender)
     this.outgoing = new Outgoing(
       platform.clock,
       log,
       this.transport,
       this.catchUp,
       () => (this.#ended ? -1 : core.term),
-      snapshotId => this.snapshots.manifestOf(snapshotId)
+      snapshotId => this.snapshots.sender.manifestOf(snapshotId)
     )
     this.#ticker = new Ticker(platform.clock, timings.tickMs, count => {
       const statuses = core.peerStatuses()
@@ -149,7 +142,7 @@ export class Driver {
       this.handshakes.recordAcknowledged(statuses, log)
       this.lags.tick()
       if (core.maySkipNext) this.applier.skipNext()
-      const rank = host.rank()
+      const rank = machine.rank?.() ?? Rank.unknown
       if (rank !== core.rank) this.deliver({ kind: 'rank', rank })
       for (const peer of this.transport.takePartialSenders(core.role === 'leader'))
         this.push({ kind: 'contact', peer })
@@ -158,26 +151,19 @@ export class Driver {
       else if (core.ready && this.#effects.hasQueueSpace()) this.proposer.resume()
       this.deliver({ kind: 'tick', count })
     })
-    this.watch = new DiskWatch(
-      platform,
-      log,
-      options.directory,
-      options.diskRejectRatio ?? (() => DISK_REJECT_RATIO),
-      {
-        mayFreeSpace: () => this.#mayFreeSpace(),
-        awaitsState: () => core.lacksState && core.leaderCommit > core.lastIndex,
-        isBehind: () => core.leaderCommit > core.lastIndex,
-        storageLatency: ms => this.deliver({ kind: 'storageLatency', ms }),
-        diskPressure: (level, freePermille, trimTo) => {
-          if (level === 'reject') this.flushProposals()
-          this.deliver({ kind: 'diskPressure', level, freePermille, trimTo })
-        }
+    this.watch = new DiskWatch(options, log, {
+      mayFreeSpace: () => this.#mayFreeSpace(),
+      awaitsState: () => core.lacksState && core.leaderCommit > core.lastIndex,
+      isBehind: () => core.leaderCommit > core.lastIndex,
+      storageLatency: ms => this.deliver({ kind: 'storageLatency', ms }),
+      diskPressure: (level, freePermille, trimTo) => {
+        if (level === 'reject') this.flushProposals()
+        this.deliver({ kind: 'diskPressure', level, freePermille, trimTo })
       }
-    )
+    })
     this.#effects = new Effects(this)
     log.listen({
       written: done => this.#effects.written(done.writeSeq),
-      synced: () => {},
       failed: (operation, error) =>
         this.deliver({ kind: 'storageFailed', reason: `${operation}: ${error.message}` }),
       diskFull: full => this.watch.full(full),
@@ -212,11 +198,6 @@ export class Driver {
 
   get elections(): number {
     return this.#effects.elections
-  }
-
-  /** Whether a majority of the disks has space for messages, as of the last tick. */
-  get hasDiskSpace(): boolean {
-    return this.watch.hasSpace
   }
 
   deliver(event: Event): void {
@@ -293,17 +274,19 @@ export class Driver {
   }
 
   #mayFreeSpace(): boolean {
-    const { core, applier, log, host } = this
+    const { core, applier, log } = this
     if (core.role !== 'follower' || core.leaderId === null) return false
     // Such a node applies nothing until it gets more from the leader.
     if (core.lacksState || core.damaged) return false
     if (applier.appliedIndex < core.commitIndex) return true
-    return core.leaderCommit > core.lastIndex && (log.isFreeing || host.isTrimming())
+    return (
+      core.leaderCommit > core.lastIndex && (log.isFreeing || this.#machine.isTrimming?.() === true)
+    )
   }
 
   #apply(entries: readonly Entry[]): void {
     try {
-      this.host.apply(entries)
+      this.#machine.apply(entries)
     } catch (error) {
       const { message, stack } = error as Error
       this.#logger.error('LMQ1040: Applying committed entries failed', { stack })
@@ -392,7 +375,7 @@ export class Driver {
 
   chunkDone(): void {
     this.run()
-    this.host.repliesHandled()
+    this.#machine.repliesHandled?.()
   }
 
   /** Passes a Hello to the core and returns its rejection; null if it is accepted. */

@@ -1,6 +1,6 @@
 import type { Effect, Raft, SnapshotFacts } from '../core/index.ts'
-import type { Entry, Manifest, RaftLog } from '../log/index.ts'
-import type { ProposalSource, RaftOptions, RaftTimings, SavedState } from '../types.ts'
+import type { Manifest, RaftLog } from '../log/index.ts'
+import type { ProposalSource, RaftOptions, RaftTimings, StateMachine } from '../types.ts'
 
 /** Log lines for role changes. */
 export const ROLE_LINES = {
@@ -17,7 +17,6 @@ export type TransferEnd = Extract<Effect, { kind: 'transferEnded' }>
 export type MembershipEnd = Extract<Effect, { kind: 'membershipEnded' }>
 
 export interface DriverHost {
-  apply(entries: readonly Entry[]): void
   roleChanged(role: Role): void
   committed(index: number): void
   transferBegan(): void
@@ -31,12 +30,6 @@ export interface DriverHost {
   switchLog(snapshot: SnapshotFacts): void
   /** Delete what precedes the snapshot, and reopen everything (R-S2). */
   discard(manifest: Manifest): void
-  derivedBytes(): Promise<number>
-  isTrimming(): boolean
-  mustWait(): boolean
-  rank(): number
-  repliesHandled(): void
-  saveState: ((path: string, isUrgent: boolean) => Promise<SavedState>) | null
   /** The node has stopped itself; close everything. */
   fatal(reason: string): void
 }
@@ -47,5 +40,6 @@ export interface DriverParts {
   core: Raft
   log: RaftLog
   source: ProposalSource
+  machine: StateMachine
   host: DriverHost
 }

@@ -70,7 +70,7 @@ export class Effects {
         this.#saveHardState(effect)
         return
       case 'appendOwn':
-        this.#parts.proposer.append(effect, effect.writeSeq)
+        this.#parts.proposer.append(effect)
         this.#parts.commits.appended(effect.index)
         return
       case 'appendReceived': {
@@ -167,7 +167,7 @@ export class Effects {
         this.connectPeers()
         return
       case 'dropSnapshot':
-        this.#parts.snapshots.drop(effect.snapshotId)
+        this.#parts.snapshots.receiver.drop(effect.snapshotId)
         return
       case 'switchLog':
         this.#parts.host.switchLog(effect.snapshot)
@@ -186,7 +186,7 @@ export class Effects {
       this.#parts.core,
       this.#parts.options,
       this.#parts.transport,
-      this.#parts.snapshots.sourceMember
+      this.#parts.snapshots.receiver.sourceMember
     )) {
       this.#parts.catchUp.evict(peer)
       this.#parts.push({ kind: 'linkDown', peer })

@@ -3,7 +3,7 @@ import type { PeerStatus, Raft } from '../core/index.ts'
 import type { RaftLog } from '../log/index.ts'
 import type { CatchUpStatus } from '../types.ts'
 import { endOf } from './replication.ts'
-import type { Snapshots } from './snapshots/snapshots.ts'
+import type { SnapshotSender } from './snapshots/snapshotSender.ts'
 
 const SAMPLE_MS = 1000
 /** Samples over which a speed is averaged. No member that lags longer counts as up. */
@@ -31,14 +31,19 @@ export class Lags {
   readonly #clock: Clock
   readonly #core: Raft
   readonly #log: RaftLog
-  readonly #snapshots: Pick<Snapshots, 'positionOf'>
+  readonly #snapshots: Pick<SnapshotSender, 'positionOf'>
   /** The group's commit indexes, oldest first. */
   readonly #commits: Sample[] = []
   /** By uid. */
   #lags = new Map<string, Lag>()
   #isMeasuring = false
 
-  constructor(clock: Clock, core: Raft, log: RaftLog, snapshots: Pick<Snapshots, 'positionOf'>) {
+  constructor(
+    clock: Clock,
+    core: Raft,
+    log: RaftLog,
+    snapshots: Pick<SnapshotSender, 'positionOf'>
+  ) {
     this.#clock = clock
     this.#core = core
     this.#log = log

@@ -73,7 +73,7 @@ export async function openRaft(
     checkState(options, core)
     if (core.configuration !== null && options.part === undefined)
       logPeerMismatches(core.configuration.members, options.peers, logger)
-    return new Node({ options, timings, core, log, source }, machine)
+    return new Node({ options, timings, core, log, source, machine })
   } catch (error) {
     await log.close({ orderly: false })
     throw error

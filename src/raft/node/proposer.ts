@@ -1,5 +1,5 @@
 import type { Clock } from '../../platform/index.ts'
-import type { Configuration, ProposalRejection } from '../core/index.ts'
+import type { Effect, ProposalRejection } from '../core/index.ts'
 import {
   ENTRY_HEADER_BYTES,
   type Entry,
@@ -12,20 +12,13 @@ import {
 import type { Proposal, ProposalSource } from '../types.ts'
 import { encodeConfiguration } from '../wire/index.ts'
 import type { EntryClock } from './clocks/entryClock.ts'
+import type { DriverParts } from './driverHost.ts'
 
 /** Bytes taken from the source in one round; the rest waits for the write. */
 const PULL_BYTES = 4 * 1024 * 1024
 
 /** Position that the core assigned to an entry proposed by this node. */
-export interface Placement {
-  index: number
-  term: number
-  positionBytes: number
-  entryKind: EntryKind
-  token: number
-  configuration: Configuration | null
-  isFork?: boolean
-}
+type Placement = Extract<Effect, { kind: 'appendOwn' }>
 
 /** A proposal as the core sees it. */
 export interface ProposalDescriptor {
@@ -57,21 +50,13 @@ export class Proposer {
   /** The held proposal was rejected for lack of space and is offered like a command. */
   #usesDiskReserve = false
   #token = 0
-  #tokenOffered = 0
 
-  constructor(
-    source: ProposalSource,
-    log: RaftLog,
-    clock: Clock,
-    entryClock: EntryClock,
-    segmentBytes: number,
-    pullNow: () => void
-  ) {
+  constructor({ options, log, source }: DriverParts, entryClock: EntryClock, pullNow: () => void) {
     this.#source = source
     this.#log = log
-    this.#clock = clock
+    this.#clock = options.platform.clock
     this.#entryClock = entryClock
-    this.#sizeMax = entryBytesMax(segmentBytes)
+    this.#sizeMax = entryBytesMax(options.segmentBytes)
     this.#pullNow = pullNow
   }
 
@@ -129,7 +114,6 @@ export class Proposer {
     this.#pulledBytes += sizeBytes
     if (this.#pulledBytes >= PULL_BYTES) this.#due = false
     this.#token += 1
-    this.#tokenOffered = this.#token
     const entryKind = this.#usesDiskReserve ? EntryKind.commands : proposal.kind
     return { entryKind, sizeBytes, token: this.#token }
   }
@@ -137,7 +121,7 @@ export class Proposer {
   /** Keeps the proposal that the core rejected, to offer it again. */
   rejected(token: number, reason: ProposalRejection): void {
     const proposal = this.#pending
-    if (proposal === null || token !== this.#tokenOffered) return
+    if (proposal === null || token !== this.#token) return
     // The store rejects new messages as soon as `hasDiskSpace` turns false. Those accepted earlier
     // use the disk's reserve like commands: they already have their queue offsets, and commands
     // would be blocked behind them.
@@ -159,11 +143,11 @@ export class Proposer {
    * Creates the entry for which the core chose a position: the offered proposal, or one of the
    * core's own.
    */
-  append(placement: Placement, writeSeq: number): Entry {
+  append(placement: Placement): Entry {
     const timeMs = this.#entryClock.next()
-    if (placement.token === 0) return this.#appendCoreEntry(placement, timeMs, writeSeq)
+    if (placement.token === 0) return this.#appendCoreEntry(placement, timeMs)
     const proposal = this.#pending
-    if (proposal === null || placement.token !== this.#tokenOffered) {
+    if (proposal === null || placement.token !== this.#token) {
       throw new Error(`entry ${placement.index} was placed, but its proposal is not there`)
     }
     this.#pending = null
@@ -171,12 +155,12 @@ export class Proposer {
     proposal.seal(placement.positionBytes + ENTRY_HEADER_BYTES, timeMs)
     const { bytes, kind, flags, count } = proposal
     const entry = this.#seal(bytes, placement, kind, flags, count, timeMs)
-    this.#log.append([entry], writeSeq, true)
+    this.#log.append([entry], placement.writeSeq, true)
     proposal.appended(placement.index, placement.term)
     return entry
   }
 
-  #appendCoreEntry(placement: Placement, timeMs: number, writeSeq: number): Entry {
+  #appendCoreEntry(placement: Placement, timeMs: number): Entry {
     const body =
       placement.configuration === null
         ? new Uint8Array(0)
@@ -191,7 +175,7 @@ export class Proposer {
       0,
       timeMs
     )
-    this.#log.append([entry], writeSeq, true)
+    this.#log.append([entry], placement.writeSeq, true)
     return entry
   }
 

@@ -1,5 +1,5 @@
 import type { Clock, DiskSpace } from '../../platform/index.ts'
-import { Rank, type SnapshotFacts } from '../core/index.ts'
+import type { SnapshotFacts } from '../core/index.ts'
 import {
   discardBefore,
   type Manifest,
@@ -71,15 +71,14 @@ export class Node implements RaftNode {
   readonly #waiters = new Set<() => void>()
   #closing: Promise<void> | null = null
 
-  constructor(parts: Omit<DriverParts, 'host'>, machine: StateMachine) {
-    const { options, timings, log } = parts
+  constructor(parts: Omit<DriverParts, 'host'>) {
+    const { options, timings, log, machine } = parts
     this.#options = options
     this.#timings = timings
     this.#clock = options.platform.clock
     this.#machine = machine
     this.log = log
     const host: DriverHost = {
-      apply: entries => machine.apply(entries),
       roleChanged: () => {
         machine.roleChanged(this.status())
         this.#checkWaiters()
@@ -110,14 +109,8 @@ export class Node implements RaftNode {
         // An offer may be outdated by now. A member that could lead keeps its state.
         if (this.#driver.core.needsSnapshot(manifest))
           this.#reopenAfter(this.#discardBefore(manifest), manifest)
-        else this.#driver.snapshots.drop(manifest.snapshotId)
+        else this.#driver.snapshots.receiver.drop(manifest.snapshotId)
       },
-      derivedBytes: async () => (await machine.derivedBytes?.()) ?? 0,
-      isTrimming: () => machine.isTrimming?.() === true,
-      mustWait: () => machine.mustWait?.() === true,
-      rank: () => machine.rank?.() ?? Rank.unknown,
-      repliesHandled: () => machine.repliesHandled?.(),
-      saveState: machine.saveState?.bind(machine) ?? null,
       fatal: reason => this.#fatal(reason)
     }
     this.#driver = new Driver({ ...parts, host })
@@ -184,7 +177,7 @@ export class Node implements RaftNode {
   }
 
   get hasDiskSpace(): boolean {
-    return this.#driver.hasDiskSpace
+    return this.#driver.watch.hasSpace
   }
 
   spaceSeen(space: DiskSpace, trimTo: number): void {
@@ -335,19 +328,19 @@ export class Node implements RaftNode {
   }
 
   get snapshotFloor(): number {
-    return this.#driver.snapshots.floor
+    return this.#driver.snapshots.sender.floor
   }
 
   snapshotForBackup(): Promise<Buffer> {
-    return this.#driver.snapshots.forBackup()
+    return this.#driver.snapshots.sender.forBackup()
   }
 
   readForBackup(range: FileRange): Promise<Buffer | null> {
-    return this.#driver.snapshots.readForBackup(range)
+    return this.#driver.snapshots.sender.readForBackup(range)
   }
 
   manifestOf(snapshotId: string, state: SavedState): Promise<Manifest> {
-    return this.#driver.snapshots.describe(snapshotId, state)
+    return this.#driver.snapshots.sender.describe(snapshotId, state)
   }
 
   verify(fromIndex: number, maxBytes: number): Promise<VerifiedRange> {
@@ -372,7 +365,8 @@ export class Node implements RaftNode {
     const { core } = this.#driver
     if (core.role !== 'leader' || this.#voters() === 1) return
     const startedMs = this.#clock.monotonicMs()
-    await this.#committedUpTo(core.lastIndex, Math.min(DRAIN_MS, graceMs))
+    const { lastIndex } = core
+    await this.#until(() => this.commitIndex >= lastIndex, Math.min(DRAIN_MS, graceMs))
     // A halted core keeps its role, and would never end the transfer.
     if (this.#phase === 'stopped' || core.role !== 'leader') return
     await this.#transferLeadershipTo(null, graceMs - (this.#clock.monotonicMs() - startedMs))
@@ -394,10 +388,6 @@ export class Node implements RaftNode {
     const { ok, reason } = await ended
     if (ok) await this.#until(() => this.leaderId !== null, timeoutMs)
     return { ok, reason }
-  }
-
-  #committedUpTo(index: number, timeoutMs: number): Promise<void> {
-    return this.#until(() => this.commitIndex >= index, timeoutMs)
   }
 
   /**
@@ -443,7 +433,7 @@ export class Node implements RaftNode {
    */
   #switchLog({ snapshotId }: SnapshotFacts): void {
     const { snapshots, log } = this.#driver
-    const manifest = snapshots.copied
+    const manifest = snapshots.receiver.manifest
     if (manifest?.snapshotId !== snapshotId) {
       this.#fatal(`the copy of snapshot ${snapshotId} is missing`)
       return
@@ -460,7 +450,7 @@ export class Node implements RaftNode {
 
   async #switchTo(manifest: Manifest, log: RaftLog): Promise<void> {
     const { logger } = this.#options
-    const { isStateOnly } = this.#driver.snapshots
+    const { isStateOnly } = this.#driver.snapshots.receiver
     const { index, headerCrc, snapshotId, endPosition } = manifest
     logger.info(`Switching to snapshot ${snapshotId}`, { index, position: endPosition })
     const hasMore = log.lastIndex > index

@@ -1,16 +1,7 @@
-import type { RepairReplyMessage } from '../core/index.ts'
-import { RepairResult } from '../core/index.ts'
+import { type Effect, type RepairReplyMessage, RepairResult } from '../core/index.ts'
 import { type Entry, entryHeaderCrc, isPlaceholder, type RaftLog } from '../log/index.ts'
 
-export interface RepairRequest {
-  to: string
-  index: number
-  /** -1 if the requester does not know it. */
-  headerCrc: number
-  asLeader: boolean
-  term: number
-  prevTerm: number
-}
+type RepairRequest = Omit<Extract<Effect, { kind: 'serveRepair' }>, 'kind'>
 
 /**
  * Responds to a peer with a damaged entry by sending the local one, if it is intact. The leader's

@@ -1,7 +1,11 @@
-import type { DiskSpace, Platform } from '../../platform/index.ts'
+import type { DiskSpace } from '../../platform/index.ts'
 import { type DiskLevel, FREE_PERMILLE_MIN, type PeerStatus } from '../core/index.ts'
 import type { RaftLog } from '../log/index.ts'
+import type { RaftOptions } from '../types.ts'
 
+type WatchOptions = Pick<RaftOptions, 'platform' | 'directory' | 'diskRejectRatio'>
+
+const DISK_REJECT_RATIO = 0.9
 const SPACE_PERIOD_MS = 10_000
 /** Free space is also read when the log has grown by this fraction of the disk. */
 const SPACE_GROWTH_FRACTION = 0.01
@@ -26,10 +30,8 @@ export interface WatchHost {
 
 /** Watches the disk with each tick: the duration of its operations, and its free space. */
 export class DiskWatch {
-  readonly #platform: Platform
+  readonly #options: WatchOptions
   readonly #log: RaftLog
-  readonly #directory: string
-  readonly #rejectRatio: (diskBytes: number) => number
   readonly #host: WatchHost
   #latencyMs = 0
   #full = false
@@ -47,17 +49,9 @@ export class DiskWatch {
   #nextSpaceMs = 0
   #nextSpacePosition = Number.POSITIVE_INFINITY
 
-  constructor(
-    platform: Platform,
-    log: RaftLog,
-    directory: string,
-    rejectRatio: (diskBytes: number) => number,
-    host: WatchHost
-  ) {
-    this.#platform = platform
+  constructor(options: WatchOptions, log: RaftLog, host: WatchHost) {
+    this.#options = options
     this.#log = log
-    this.#directory = directory
-    this.#rejectRatio = rejectRatio
     this.#host = host
   }
 
@@ -90,12 +84,12 @@ export class DiskWatch {
       this.#latencyMs = latencyMs
       this.#host.storageLatency(latencyMs)
     }
-    const nowMs = this.#platform.clock.monotonicMs()
+    const nowMs = this.#options.platform.clock.monotonicMs()
     if (this.#currentLevel() !== this.#level) this.#evaluate()
     if (nowMs < this.#nextSpaceMs && this.#log.endPosition < this.#nextSpacePosition) return
     this.#nextSpacePosition = Number.POSITIVE_INFINITY
     this.#nextSpaceMs = nowMs + SPACE_PERIOD_MS
-    this.#platform.disk.space(this.#directory).then(
+    this.#options.platform.disk.space(this.#options.directory).then(
       space => this.updateSpace(space),
       () => {} // Real disk failures are reported by its writes.
     )
@@ -139,7 +133,8 @@ export class DiskWatch {
     const needsReserve = this.#log.endPosition + this.#appendBytes > this.#reservePosition
     if (needsReserve && this.#hasReserve && this.#host.isBehind())
       return this.#log.queuedBytes > 0 || this.#host.mayFreeSpace() ? 'freeing' : 'full'
-    if (this.#usedRatio <= this.#rejectRatio(this.#totalBytes)) return 'ok'
+    const rejectRatio = this.#options.diskRejectRatio?.(this.#totalBytes) ?? DISK_REJECT_RATIO
+    if (this.#usedRatio <= rejectRatio) return 'ok'
     if (this.#host.mayFreeSpace()) return this.#hasReserve ? 'freeing' : 'full'
     return !this.#hasReserve && this.#host.awaitsState() ? 'full' : 'reject'
   }

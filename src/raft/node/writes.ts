@@ -13,7 +13,6 @@ export class Writes {
       written: ({ writeSeq }) => {
         if (writeSeq >= this.#seq) this.#waiting?.resolve()
       },
-      synced: () => {},
       failed: (_operation, error) => this.#failed(error),
       diskFull: full => {
         if (full) this.#failed(new Error('the disk is full'))

@@ -1,7 +1,6 @@
 // tier: fast
 import { crc32 } from 'node:zlib'
 import t from 'tap'
-import type { Platform } from '../../../src/platform/index.ts'
 import {
   encodeManifest,
   LogCopy,
@@ -36,19 +35,19 @@ async function offered(change: Partial<Manifest> = {}, disk = new MemoryDisk()) 
   const requests: FileRange[] = []
   const outcomes: string[] = []
   const logger = new RecordingLogger()
-  const receiver = new SnapshotReceiver(
-    { clock: source.clock, disk: disk.mount() } as unknown as Platform,
+  const receiver = new SnapshotReceiver({
+    clock: source.clock,
+    disk: disk.mount(),
     logger,
-    { directory: DIRECTORY, segmentBytes: SEGMENT_BYTES },
-    {
-      plan: async () => 'copy',
-      discard: () => outcomes.push('discard'),
-      hasEntry: () => false,
-      requestChunk: (_, range) => requests.push(range),
-      copied: () => outcomes.push('copied'),
-      abandoned: (_, reason) => outcomes.push(reason)
-    }
-  )
+    directory: DIRECTORY,
+    segmentBytes: SEGMENT_BYTES,
+    plan: async () => 'copy',
+    discard: () => outcomes.push('discard'),
+    hasEntry: () => false,
+    requestChunk: (_, range) => requests.push(range),
+    copied: () => outcomes.push('copied'),
+    abandoned: (_, reason) => outcomes.push(reason)
+  })
   receiver.begin('n1', manifest, encodeManifest({ ...manifest, ...change }))
   /** Responds to the next request, by default correctly. */
   async function respond(change: Partial<FileRangeReply> = {}, bytes?: Buffer, from = 'n1') {

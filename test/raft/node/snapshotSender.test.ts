@@ -1,7 +1,6 @@
 // tier: fast
 import { crc32 } from 'node:zlib'
 import t from 'tap'
-import type { Platform } from '../../../src/platform/index.ts'
 import { STATE_NAME } from '../../../src/raft/log/index.ts'
 import { type SenderHost, SnapshotSender } from '../../../src/raft/node/snapshots/snapshotSender.ts'
 import { MemoryDisk } from '../../helpers/memoryDisk.ts'
@@ -24,6 +23,8 @@ async function sending() {
   const replies: [peer: string, text: string | null][] = []
   const logger = new RecordingLogger()
   const host: SenderHost = {
+    ...{ clock: source.clock, disk: mounted, logger, log: source.log },
+    ...{ directory: DIRECTORY, segmentBytes: SEGMENT_BYTES, bytesPerSecond: 1_000, name: 's' },
     configurationAt: () => MEMBERS,
     saveState: async path => {
       const file = await mounted.open(path, { create: true })
@@ -35,13 +36,7 @@ async function sending() {
     reply: (peer, _range, _crc, bytes) => replies.push([peer, bytes === null ? null : `${bytes}`]),
     commitsAreSlow: () => false
   }
-  const sender = new SnapshotSender(
-    { clock: source.clock, disk: mounted } as unknown as Platform,
-    logger,
-    source.log,
-    { directory: DIRECTORY, segmentBytes: SEGMENT_BYTES, bytesPerSecond: 1_000, name: 's' },
-    host
-  )
+  const sender = new SnapshotSender(host)
   /** Resolves to the id of the snapshot, or the reason of the failure, for each peer. */
   async function request(...peers: string[]): Promise<string[]> {
     for (const peer of peers) sender.request(peer)

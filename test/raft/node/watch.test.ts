@@ -9,21 +9,16 @@ t.test('a follower that fills its disk quickly pauses while it may free space', 
   const space = async () => ({ totalBytes: 1_000, freeBytes: 1_000 - log.endPosition })
   let mayFree = true
   let reported = 'ok'
-  const watch = new DiskWatch(
-    { clock: { monotonicMs: () => 0 }, disk: { space } } as unknown as Platform,
-    log as RaftLog,
-    '',
-    () => 0.9,
-    {
-      mayFreeSpace: () => mayFree,
-      awaitsState: () => !mayFree,
-      isBehind: () => true,
-      storageLatency: () => {},
-      diskPressure: level => {
-        reported = level
-      }
+  const platform = { clock: { monotonicMs: () => 0 }, disk: { space } } as unknown as Platform
+  const watch = new DiskWatch({ platform, directory: '' }, log as RaftLog, {
+    mayFreeSpace: () => mayFree,
+    awaitsState: () => !mayFree,
+    isBehind: () => true,
+    storageLatency: () => {},
+    diskPressure: level => {
+      reported = level
     }
-  )
+  })
   async function levelAt(endPosition: number): Promise<string> {
     log.endPosition = endPosition
     watch.tick([])

@@ -1,7 +1,11 @@
-import { type Disk, directoryBytes } from '../../../platform/index.ts'
+import { type Disk, directoryBytes, type Platform } from '../../../platform/index.ts'
 import type { Raft } from '../../core/index.ts'
 import { COPY_NAME, type Manifest, manifestBytes, type RaftLog } from '../../log/index.ts'
+import type { RaftOptions } from '../../types.ts'
 import { reserveBytesOf } from '../watch.ts'
+
+export type SnapshotOptions = Pick<Platform, 'clock' | 'disk'> &
+  Pick<RaftOptions, 'logger' | 'directory' | 'segmentBytes'>
 
 /**
  * How a follower takes a snapshot.

@@ -1,12 +1,5 @@
 import { crc32 } from 'node:zlib'
-import {
-  type Clock,
-  type Disk,
-  type Logger,
-  type Platform,
-  pause,
-  type Timer
-} from '../../../platform/index.ts'
+import { pause, type Timer } from '../../../platform/index.ts'
 import type { Member, SnapshotFacts } from '../../core/index.ts'
 import {
   CopyDamagedError,
@@ -20,7 +13,7 @@ import {
 } from '../../log/index.ts'
 import type { SnapshotProgress } from '../../types.ts'
 import type { FileRange, FileRangeReply } from '../../wire/index.ts'
-import type { InstallPlan } from './installPlan.ts'
+import type { InstallPlan, SnapshotOptions } from './installPlan.ts'
 
 /** Size of a request, and the part of a copy that is in memory. */
 const CHUNK_BYTES = 1024 * 1024
@@ -38,7 +31,7 @@ const VERIFY_FAILURES_MAX = 3
 const LOG_POLL_MS = 20
 const ABANDONED = Symbol('abandoned')
 
-export interface ReceiverHost {
+export interface ReceiverHost extends SnapshotOptions {
   /** Rejects with the reason if the snapshot cannot be taken. */
   plan(manifest: Manifest): Promise<InstallPlan>
   /** Stops this node to delete what precedes the snapshot (R-S2). */
@@ -70,11 +63,6 @@ interface PendingChunk {
  * resumes from the existing copy.
  */
 export class SnapshotReceiver {
-  readonly #clock: Clock
-  readonly #disk: Disk
-  readonly #logger: Logger
-  readonly #directory: string
-  readonly #segmentBytes: number
   readonly #host: ReceiverHost
   #current: Fetch | null = null
   #pendingChunk: PendingChunk | null = null
@@ -83,17 +71,7 @@ export class SnapshotReceiver {
   #run: Promise<void> = Promise.resolve()
   #stopped = false
 
-  constructor(
-    platform: Platform,
-    logger: Logger,
-    options: { directory: string; segmentBytes: number },
-    host: ReceiverHost
-  ) {
-    this.#clock = platform.clock
-    this.#disk = platform.disk
-    this.#logger = logger
-    this.#directory = options.directory
-    this.#segmentBytes = options.segmentBytes
+  constructor(host: ReceiverHost) {
     this.#host = host
   }
 
@@ -110,8 +88,8 @@ export class SnapshotReceiver {
       this.#host.abandoned(snapshotId, 'its manifest cannot be understood')
       return
     }
-    if (manifest.segmentBytes !== this.#segmentBytes) {
-      const text = `its segments have ${manifest.segmentBytes} bytes, but ${this.#segmentBytes} are configured`
+    if (manifest.segmentBytes !== this.#host.segmentBytes) {
+      const text = `its segments have ${manifest.segmentBytes} bytes, but ${this.#host.segmentBytes} are configured`
       this.#host.abandoned(snapshotId, text)
       return
     }
@@ -170,7 +148,7 @@ export class SnapshotReceiver {
       return
     }
     this.#current = null
-    this.#logger.warn(`LMQ1052: Copying snapshot ${snapshotId} failed: ${reason}`)
+    this.#host.logger.warn(`LMQ1052: Copying snapshot ${snapshotId} failed: ${reason}`)
     this.#host.abandoned(snapshotId, reason)
   }
 
@@ -178,22 +156,24 @@ export class SnapshotReceiver {
   async #fetchAll(current: Fetch): Promise<string | null> {
     const { manifest } = current
     const { snapshotId, index, start } = manifest
+    const { clock, disk, directory } = this.#host
+    const stateOnly = current.plan === 'state'
     const copy = await LogCopy.open(
-      this.#disk,
-      this.#clock,
-      this.#directory,
+      disk,
+      clock,
+      directory,
       manifest,
       UNITS_PER_INDEX_FILE,
-      current.plan === 'state'
+      stateOnly
     )
     current.copy = copy
-    this.#logger.info(
+    this.#host.logger.info(
       copy.doneBytes === 0
         ? `Started copying snapshot ${snapshotId} from ${current.source}`
         : `Resumed a copy as snapshot ${snapshotId} from ${current.source}`,
       { firstIndex: start.index + 1, index, bytes: copy.totalBytes, haveBytes: copy.doneBytes }
     )
-    const beganMs = this.#clock.monotonicMs()
+    const beganMs = this.#host.clock.monotonicMs()
     let loggedMs = beganMs
     let loggedBytes = copy.doneBytes
     let verifyFailures = 0
@@ -204,32 +184,35 @@ export class SnapshotReceiver {
       } catch (error) {
         if (!(error instanceof CopyDamagedError)) throw error
         verifyFailures += 1
-        this.#logger.warn('LMQ1053: A snapshot part differs from the offer; fetching it again', {
-          snapshotId,
-          cause: error.message
-        })
+        this.#host.logger.warn(
+          'LMQ1053: A snapshot part differs from the offer; fetching it again',
+          {
+            snapshotId,
+            cause: error.message
+          }
+        )
         if (verifyFailures >= VERIFY_FAILURES_MAX) return error.message
         continue
       }
       if (part === null && current.plan === 'state' && !this.#host.hasEntry(index)) {
-        await pause(this.#clock, LOG_POLL_MS)
+        await pause(this.#host.clock, LOG_POLL_MS)
         continue
       }
       if (part === null) {
-        const seconds = Math.round((this.#clock.monotonicMs() - beganMs) / 1000)
-        this.#logger.info(`Snapshot ${snapshotId} copied and verified`, { seconds, index })
+        const seconds = Math.round((this.#host.clock.monotonicMs() - beganMs) / 1000)
+        this.#host.logger.info(`Snapshot ${snapshotId} copied and verified`, { seconds, index })
         return null
       }
       const bytes = await this.#pull(current, part)
       if (!this.#isActive(current)) break
       if (bytes === ABANDONED) return `${current.source} no longer keeps it`
       await copy.write(part, bytes)
-      const nowMs = this.#clock.monotonicMs()
+      const nowMs = this.#host.clock.monotonicMs()
       if (nowMs - loggedMs < PROGRESS_MS) continue
       const { doneBytes } = copy
       const bytesPerSecond = Math.round(((doneBytes - loggedBytes) * 1000) / (nowMs - loggedMs))
       const percent = Math.floor((doneBytes * 100) / copy.totalBytes)
-      this.#logger.info(`Copying snapshot ${snapshotId}: ${percent} %`, {
+      this.#host.logger.info(`Copying snapshot ${snapshotId}: ${percent} %`, {
         doneBytes,
         bytes: copy.totalBytes,
         bytesPerSecond
@@ -246,11 +229,11 @@ export class SnapshotReceiver {
     const { snapshotId } = current.manifest
     const { file: name, offset, bytes: length } = part
     return new Promise(resolve => {
-      const requestedMs = this.#clock.monotonicMs()
+      const requestedMs = this.#host.clock.monotonicMs()
       const pending: PendingChunk = { part, resolve, requestedMs, timer: null }
       const request = (timeoutMs: number): void => {
         const waitMs = Math.min(timeoutMs, CHUNK_TIMEOUT_MAX_MS)
-        pending.timer = this.#clock.after(waitMs, () => request(2 * waitMs))
+        pending.timer = this.#host.clock.after(waitMs, () => request(2 * waitMs))
         this.#host.requestChunk(current.source, { snapshotId, name, offset, length })
       }
       this.#pendingChunk = pending
@@ -272,14 +255,17 @@ export class SnapshotReceiver {
     }
     const hasValidLength = payload.length > 0 && payload.length <= part.bytes
     if (!hasValidLength || crc32(payload) !== reply.crc) {
-      this.#logger.warn('LMQ1054: Received a damaged chunk of a snapshot; requesting it again', {
-        snapshotId: reply.snapshotId,
-        file: reply.name,
-        offset: reply.offset
-      })
+      this.#host.logger.warn(
+        'LMQ1054: Received a damaged chunk of a snapshot; requesting it again',
+        {
+          snapshotId: reply.snapshotId,
+          file: reply.name,
+          offset: reply.offset
+        }
+      )
       return
     }
-    this.#lastChunkMs = this.#clock.monotonicMs() - awaited.requestedMs
+    this.#lastChunkMs = this.#host.clock.monotonicMs() - awaited.requestedMs
     // The payload is a view of the socket's buffer.
     this.#resolveChunk(Buffer.from(payload))
   }
@@ -301,9 +287,9 @@ export class SnapshotReceiver {
     if (this.#current?.manifest.snapshotId !== snapshotId) return
     this.#cancel()
     this.#run = this.#run
-      .then(() => removeCopy(this.#disk, this.#directory))
+      .then(() => removeCopy(this.#host.disk, this.#host.directory))
       .catch((error: Error) => {
-        this.#logger.warn('LMQ1055: Could not remove an unneeded snapshot copy', {
+        this.#host.logger.warn('LMQ1055: Could not remove an unneeded snapshot copy', {
           cause: error.message
         })
       })
@@ -313,7 +299,7 @@ export class SnapshotReceiver {
   committed(index: number): void {
     const manifest = this.#current?.manifest
     if (manifest === undefined || index < manifest.index) return
-    this.#logger.info(`Snapshot ${manifest.snapshotId} is no longer needed`, { index })
+    this.#host.logger.info(`Snapshot ${manifest.snapshotId} is no longer needed`, { index })
     this.drop(manifest.snapshotId)
   }
 

@@ -1,12 +1,5 @@
 import { crc32 } from 'node:zlib'
-import {
-  type Clock,
-  type Disk,
-  type Logger,
-  type Platform,
-  pause,
-  type Timer
-} from '../../../platform/index.ts'
+import { pause, type Timer } from '../../../platform/index.ts'
 import type { Configuration, SnapshotFacts } from '../../core/index.ts'
 import {
   encodeManifest,
@@ -19,6 +12,7 @@ import {
 import type { SavedState, SnapshotProgress } from '../../types.ts'
 import type { FileRange } from '../../wire/index.ts'
 import { GrowthCredit } from '../growthCredit.ts'
+import type { SnapshotOptions } from './installPlan.ts'
 
 /** Subdirectory of the log directory with the derived states being offered. */
 const OFFERS_NAME = 'offers'
@@ -44,7 +38,11 @@ const WAITING_MAX = 4
 /** Used instead of a member id when the snapshot is for a backup. No member can have this name. */
 const BACKUP = 'a backup'
 
-export interface SenderHost {
+export interface SenderHost extends SnapshotOptions {
+  readonly log: RaftLog
+  readonly bytesPerSecond: number
+  /** Prefix of the ids of the snapshots. */
+  readonly name: string
   /** Returns the members as of an entry. */
   configurationAt(index: number): { index: number; configuration: Configuration } | null
   /** Writes the derived state to a file. */
@@ -76,14 +74,7 @@ interface Offer {
  * rate.
  */
 export class SnapshotSender {
-  readonly #clock: Clock
-  readonly #disk: Disk
-  readonly #logger: Logger
-  readonly #log: RaftLog
   readonly #directory: string
-  readonly #segmentBytes: number
-  readonly #bytesPerSecond: number
-  readonly #name: string
   readonly #host: SenderHost
   readonly #offers: Offer[] = []
   readonly #waitingPeers = new Set<string>()
@@ -104,22 +95,9 @@ export class SnapshotSender {
   #timer: Timer | null = null
   #stopped = false
 
-  constructor(
-    platform: Platform,
-    logger: Logger,
-    log: RaftLog,
-    options: { directory: string; segmentBytes: number; bytesPerSecond: number; name: string },
-    host: SenderHost
-  ) {
-    this.#clock = platform.clock
-    this.#disk = platform.disk
-    this.#logger = logger
-    this.#log = log
-    this.#growth = new GrowthCredit(log)
-    this.#directory = `${options.directory}/${OFFERS_NAME}`
-    this.#segmentBytes = options.segmentBytes
-    this.#bytesPerSecond = options.bytesPerSecond
-    this.#name = options.name
+  constructor(host: SenderHost) {
+    this.#growth = new GrowthCredit(host.log)
+    this.#directory = `${host.directory}/${OFFERS_NAME}`
     this.#host = host
   }
 
@@ -163,10 +141,10 @@ export class SnapshotSender {
    */
   async #createForBackup(): Promise<Offer> {
     for (let tries = 0; tries < 2; tries++) {
-      const { startPosition } = this.#log
+      const { startPosition } = this.#host.log
       const offer = await this.#createOffer(true)
       if (offer.manifest.start.position <= startPosition) return offer
-      await this.#disk.remove(offer.statePath)
+      await this.#host.disk.remove(offer.statePath)
     }
     throw new Error('its log was trimmed concurrently')
   }
@@ -180,32 +158,34 @@ export class SnapshotSender {
 
   #isUsable(offer: Offer, peer: string, getsAppends: boolean): boolean {
     if (offer.forBackup) return false
-    if ((offer.manifest.writtenOffIndex ?? 0) < this.#log.index.writtenOffIndex) return false
+    if ((offer.manifest.writtenOffIndex ?? 0) < this.#host.log.index.writtenOffIndex) return false
     const progress = offer.pullers.get(peer)
     // A follower that took only the state needs all segments after all if a trim has overtaken it.
     const isResumed = progress !== undefined && (progress.copiesLog || getsAppends)
     const needed = isResumed ? progress.position : offer.manifest.start.position
-    if (needed < this.#log.startPosition) return false
-    return progress !== undefined || this.#clock.monotonicMs() - offer.createdMs < REUSE_MAX_AGE_MS
+    if (needed < this.#host.log.startPosition) return false
+    return (
+      progress !== undefined || this.#host.clock.monotonicMs() - offer.createdMs < REUSE_MAX_AGE_MS
+    )
   }
 
   async #createOffer(forBackup: boolean, isUrgent = false): Promise<Offer> {
     this.#sequence += 1
-    const snapshotId = `${this.#name}-${this.#sequence}`
+    const snapshotId = `${this.#host.name}-${this.#sequence}`
     const statePath = `${this.#directory}/${snapshotId}`
     // Remove leftovers of earlier processes here, where they delay no start.
-    this.#leftoversRemoved ??= this.#disk.remove(this.#directory).catch(() => {})
+    this.#leftoversRemoved ??= this.#host.disk.remove(this.#directory).catch(() => {})
     await this.#leftoversRemoved
-    await this.#disk.makeDirectory(this.#directory)
+    await this.#host.disk.makeDirectory(this.#directory)
     let manifest: Manifest
     try {
       manifest = await this.describe(snapshotId, await this.#host.saveState(statePath, isUrgent))
     } catch (error) {
       // Attempts repeat every few seconds, each with a file of its own.
-      await this.#disk.remove(statePath).catch(() => {})
+      await this.#host.disk.remove(statePath).catch(() => {})
       throw error
     }
-    const createdMs = this.#clock.monotonicMs()
+    const createdMs = this.#host.clock.monotonicMs()
     const bytes = encodeManifest(manifest)
     return {
       manifest,
@@ -220,15 +200,15 @@ export class SnapshotSender {
 
   /** Returns the manifest of this state and the log up to it. */
   async describe(snapshotId: string, state: SavedState): Promise<Manifest> {
-    const part = await logPart(this.#log, state.index, this.#segmentBytes)
-    const { writtenOffIndex } = this.#log.index
+    const part = await logPart(this.#host.log, state.index, this.#host.segmentBytes)
+    const { writtenOffIndex } = this.#host.log.index
     const members = this.#host.configurationAt(state.index)
     if (members === null) throw new Error('it does not know the members of the group yet')
     return {
       version: 1,
       snapshotId,
       index: state.index,
-      segmentBytes: this.#segmentBytes,
+      segmentBytes: this.#host.segmentBytes,
       stateBytes: state.bytes,
       stateCrc: state.crc,
       ...(writtenOffIndex > 0 ? { writtenOffIndex } : {}),
@@ -255,9 +235,9 @@ export class SnapshotSender {
     const sameKind = this.#offers.filter(({ forBackup }) => forBackup === offer.forBackup)
     if (sameKind.length >= (offer.forBackup ? 1 : OFFERS_MAX)) this.#drop(sameKind[0]!)
     this.#offers.push(offer)
-    this.#timer ??= this.#clock.every(SWEEP_MS, () => this.#sweep())
+    this.#timer ??= this.#host.clock.every(SWEEP_MS, () => this.#sweep())
     const { snapshotId, index, start } = offer.manifest
-    this.#logger.info('Snapshot ready', {
+    this.#host.logger.info('Snapshot ready', {
       snapshotId,
       peers,
       firstIndex: start.index + 1,
@@ -276,7 +256,7 @@ export class SnapshotSender {
    * Infinite if there is none.
    */
   get floor(): number {
-    let floor = this.#backups > 0 ? this.#log.startPosition : Number.POSITIVE_INFINITY
+    let floor = this.#backups > 0 ? this.#host.log.startPosition : Number.POSITIVE_INFINITY
     for (const { manifest, pullers } of this.#offers) {
       for (const { position } of pullers.values()) floor = Math.min(floor, position)
       if (pullers.size === 0 && !this.#lastWasIdle) floor = Math.min(floor, manifest.start.position)
@@ -321,14 +301,14 @@ export class SnapshotSender {
     const waiting = this.#waitingRanges.get(peer) ?? 0
     if (this.#stopped || waiting >= WAITING_MAX) return 'refused'
     this.#waitingRanges.set(peer, waiting + 1)
-    const nowMs = this.#clock.monotonicMs()
+    const nowMs = this.#host.clock.monotonicMs()
     const atMs = Math.max(nowMs, this.#nextMs)
     const fraction = this.#host.commitsAreSlow() ? SLOW_FRACTION : 1
     const length = Math.min(range.length, RANGE_BYTES_MAX)
     const countedBytes = peer === BACKUP ? length : this.#growth.uncovered(length)
-    this.#nextMs = atMs + (countedBytes * 1000) / (this.#bytesPerSecond * fraction)
+    this.#nextMs = atMs + (countedBytes * 1000) / (this.#host.bytesPerSecond * fraction)
     try {
-      if (atMs - nowMs > 1) await pause(this.#clock, atMs - nowMs)
+      if (atMs - nowMs > 1) await pause(this.#host.clock, atMs - nowMs)
       return await this.#chunk(peer, range, length)
     } finally {
       const left = (this.#waitingRanges.get(peer) ?? 1) - 1
@@ -344,7 +324,7 @@ export class SnapshotSender {
     try {
       if (offer !== undefined) bytes = await this.#read(offer, peer, range, length)
     } catch (error) {
-      this.#logger.warn('LMQ1056: Could not read a chunk of a snapshot', {
+      this.#host.logger.warn('LMQ1056: Could not read a chunk of a snapshot', {
         snapshotId: range.snapshotId,
         file: range.name,
         cause: (error as Error).message
@@ -372,18 +352,18 @@ export class SnapshotSender {
     if (count <= 0) return null
     const bytes = isState
       ? await this.#readState(offer, range.offset, count)
-      : await this.#log.shipping.read(position + range.offset, count)
+      : await this.#host.log.shipping.read(position + range.offset, count)
     // A receiver starts a segment again if its copy was damaged, which the original may be too.
     const isRepeated = range.offset === 0 && offer.pullers.get(peer)?.position === position
     if (segment !== undefined && (isRepeated || bytes?.length === 0))
-      this.#verifying ??= this.#log
+      this.#verifying ??= this.#host.log
         .verify(segment.firstIndex, segment.bytes)
         .catch(() => {})
         .finally(() => {
           this.#verifying = null
         })
     if (bytes === null || bytes.length === 0) return null
-    offer.usedMs = this.#clock.monotonicMs()
+    offer.usedMs = this.#host.clock.monotonicMs()
     this.#lastWasIdle = false
     let before = 0
     for (const { firstPosition, bytes: size } of manifest.segments)
@@ -397,7 +377,7 @@ export class SnapshotSender {
   }
 
   async #readState(offer: Offer, offset: number, length: number): Promise<Buffer> {
-    const file = await this.#disk.open(offer.statePath)
+    const file = await this.#host.disk.open(offer.statePath)
     try {
       const target = Buffer.allocUnsafeSlow(length)
       return target.subarray(0, await file.read(target, 0, length, offset))
@@ -407,13 +387,13 @@ export class SnapshotSender {
   }
 
   #sweep(): void {
-    const nowMs = this.#clock.monotonicMs()
+    const nowMs = this.#host.clock.monotonicMs()
     for (const offer of [...this.#offers]) {
       if (nowMs - offer.usedMs < IDLE_MS) continue
       const { snapshotId } = offer.manifest
       this.#lastWasIdle = offer.pullers.size === 0
       if (this.#lastWasIdle)
-        this.#logger.warn('LMQ1057: Removed an unused snapshot', { snapshotId })
+        this.#host.logger.warn('LMQ1057: Removed an unused snapshot', { snapshotId })
       this.#drop(offer)
     }
   }
@@ -425,8 +405,8 @@ export class SnapshotSender {
       this.#timer?.cancel()
       this.#timer = null
     }
-    this.#disk.remove(offer.statePath).catch((error: Error) => {
-      this.#logger.warn('LMQ1058: Could not remove the state of an old snapshot', {
+    this.#host.disk.remove(offer.statePath).catch((error: Error) => {
+      this.#host.logger.warn('LMQ1058: Could not remove the state of an old snapshot', {
         path: offer.statePath,
         cause: error.message
       })

@@ -1,7 +1,6 @@
-import type { Logger } from '../../../platform/index.ts'
-import type { Event, Member, Raft, SnapshotFacts } from '../../core/index.ts'
+import type { Event, Raft, SnapshotFacts } from '../../core/index.ts'
 import type { Manifest, RaftLog } from '../../log/index.ts'
-import type { RaftOptions, SavedState, SnapshotProgress } from '../../types.ts'
+import type { RaftOptions, SnapshotProgress, StateMachine } from '../../types.ts'
 import {
   type FileRange,
   type Frame,
@@ -22,68 +21,59 @@ export interface SnapshotsHost {
   readonly transport: Pick<Transport, 'sendRequest' | 'sendResponse' | 'flush'>
   commitsAreSlow(): boolean
   discard(manifest: Manifest): void
-  readonly derivedBytes: () => Promise<number>
-  /** null if the state machine cannot provide its state. */
-  readonly saveState: ((path: string, isUrgent: boolean) => Promise<SavedState>) | null
+  readonly machine: Pick<StateMachine, 'derivedBytes' | 'saveState'>
 }
 
 /** Sends and receives snapshots as the core requests (R-S). */
 export class Snapshots {
   readonly #core: Raft
-  readonly #sender: SnapshotSender
-  readonly #receiver: SnapshotReceiver
+  readonly sender: SnapshotSender
+  readonly receiver: SnapshotReceiver
   /** Payload of the newest offer. */
   #offered: { snapshotId: string; payload: Buffer } = { snapshotId: '', payload: NOTHING }
 
-  constructor(options: RaftOptions, logger: Logger, core: Raft, log: RaftLog, host: SnapshotsHost) {
-    const { transport, derivedBytes } = host
+  constructor(options: RaftOptions, core: Raft, log: RaftLog, host: SnapshotsHost) {
+    const { transport, machine } = host
+    const derivedBytes = async (): Promise<number> => (await machine.derivedBytes?.()) ?? 0
     this.#core = core
-    const { platform, directory, segmentBytes, selfId } = options
-    const bytesPerSecond = options.snapshotBytesPerSecond ?? BYTES_PER_SECOND
-    const name = `${selfId}-${log.hardState.incarnation}`
-    this.#sender = new SnapshotSender(
-      platform,
-      logger,
+    const { platform, logger, directory, segmentBytes, selfId } = options
+    const { clock, disk } = platform
+    const common = { clock, disk, logger, directory, segmentBytes }
+    this.sender = new SnapshotSender({
+      ...common,
       log,
-      { directory, segmentBytes, bytesPerSecond, name },
-      {
-        configurationAt: index => core.configurationAt(index),
-        saveState: (path, isUrgent) =>
-          host.saveState === null
-            ? Promise.reject(new Error('there is no derived state to send'))
-            : host.saveState(path, isUrgent),
-        ready: (peer, { snapshotId, index, indexTerm, headerCrc }) => {
-          const snapshot: SnapshotFacts = { snapshotId, index, indexTerm, headerCrc }
-          host.deliver({ kind: 'snapshotReady', peer, snapshot })
-        },
-        failed: (peer, reason) => host.deliver({ kind: 'snapshotFailed', peer, reason }),
-        reply: (peer, { snapshotId, name: file, offset }, crc, bytes) => {
-          const gone = bytes === null
-          const header = fileRangeReplyCodec.encode({ snapshotId, name: file, offset, crc, gone })
-          transport.sendResponse(peer, FrameType.fileRangeReply, header, bytes ?? NOTHING)
-          transport.flush()
-        },
-        commitsAreSlow: () => host.commitsAreSlow()
-      }
-    )
-    this.#receiver = new SnapshotReceiver(
-      platform,
-      logger,
-      { directory, segmentBytes },
-      {
-        plan: manifest =>
-          planInstall({ disk: platform.disk, directory, log, core, derivedBytes }, manifest),
-        discard: manifest => host.discard(manifest),
-        hasEntry: index => Math.min(core.commitIndex, log.syncedIndex) >= index,
-        requestChunk: (source, range: FileRange) => {
-          transport.sendRequest(source, FrameType.fileRange, fileRangeCodec.encode(range))
-          transport.flush()
-        },
-        copied: snapshot => host.deliver({ kind: 'snapshotCopied', snapshot }),
-        abandoned: (snapshotId, reason) =>
-          host.deliver({ kind: 'snapshotAbandoned', snapshotId, reason })
-      }
-    )
+      bytesPerSecond: options.snapshotBytesPerSecond ?? BYTES_PER_SECOND,
+      name: `${selfId}-${log.hardState.incarnation}`,
+      configurationAt: index => core.configurationAt(index),
+      saveState: (path, isUrgent) =>
+        machine.saveState?.(path, isUrgent) ??
+        Promise.reject(new Error('there is no derived state to send')),
+      ready: (peer, { snapshotId, index, indexTerm, headerCrc }) => {
+        const snapshot: SnapshotFacts = { snapshotId, index, indexTerm, headerCrc }
+        host.deliver({ kind: 'snapshotReady', peer, snapshot })
+      },
+      failed: (peer, reason) => host.deliver({ kind: 'snapshotFailed', peer, reason }),
+      reply: (peer, { snapshotId, name: file, offset }, crc, bytes) => {
+        const gone = bytes === null
+        const header = fileRangeReplyCodec.encode({ snapshotId, name: file, offset, crc, gone })
+        transport.sendResponse(peer, FrameType.fileRangeReply, header, bytes ?? NOTHING)
+        transport.flush()
+      },
+      commitsAreSlow: () => host.commitsAreSlow()
+    })
+    this.receiver = new SnapshotReceiver({
+      ...common,
+      plan: manifest => planInstall({ disk, directory, log, core, derivedBytes }, manifest),
+      discard: manifest => host.discard(manifest),
+      hasEntry: index => Math.min(core.commitIndex, log.syncedIndex) >= index,
+      requestChunk: (source, range: FileRange) => {
+        transport.sendRequest(source, FrameType.fileRange, fileRangeCodec.encode(range))
+        transport.flush()
+      },
+      copied: snapshot => host.deliver({ kind: 'snapshotCopied', snapshot }),
+      abandoned: (snapshotId, reason) =>
+        host.deliver({ kind: 'snapshotAbandoned', snapshotId, reason })
+    })
   }
 
   request(peer: string): void {
@@ -94,41 +84,22 @@ export class Snapshots {
     const voters = peers.filter(({ voter }) => voter)
     const working = voters.filter(({ active, state }) => active && state === 'replicate')
     const lacksMajority = 2 * (working.length + 1) <= voters.length + 1
-    this.#sender.request(peer, getsAppends, lacksMajority && !getsAppends)
-  }
-
-  /** See RaftNode. */
-  forBackup(): Promise<Buffer> {
-    return this.#sender.forBackup()
-  }
-
-  /** See RaftNode. */
-  readForBackup(range: FileRange): Promise<Buffer | null> {
-    return this.#sender.readForBackup(range)
-  }
-
-  /** See `RaftNode.manifestOf`. */
-  describe(snapshotId: string, state: SavedState): Promise<Manifest> {
-    return this.#sender.describe(snapshotId, state)
+    this.sender.request(peer, getsAppends, lacksMajority && !getsAppends)
   }
 
   install(from: string, snapshot: SnapshotFacts): void {
     const { snapshotId, payload } = this.#offered
-    if (snapshotId === snapshot.snapshotId) this.#receiver.begin(from, snapshot, payload)
-  }
-
-  drop(snapshotId: string): void {
-    this.#receiver.drop(snapshotId)
+    if (snapshotId === snapshot.snapshotId) this.receiver.begin(from, snapshot, payload)
   }
 
   /** Returns true if the frame belonged to a snapshot. Throws WireError if it cannot be decoded. */
   frame(from: string, frame: Frame): boolean {
     if (frame.type === FrameType.fileRange) {
-      this.#sender.pull(from, fileRangeCodec.decode(frame.header))
+      this.sender.pull(from, fileRangeCodec.decode(frame.header))
       return true
     }
     if (frame.type !== FrameType.fileRangeReply) return false
-    this.#receiver.reply(from, fileRangeReplyCodec.decode(frame.header), frame.payload)
+    this.receiver.reply(from, fileRangeReplyCodec.decode(frame.header), frame.payload)
     return true
   }
 
@@ -138,46 +109,17 @@ export class Snapshots {
       this.#offered = { snapshotId, payload: Buffer.from(payload) }
   }
 
-  manifestOf(snapshotId: string): Buffer | null {
-    return this.#sender.manifestOf(snapshotId)
-  }
-
-  /** Manifest of the copy that the core is switching to. */
-  get copied(): Manifest | null {
-    return this.#receiver.manifest
-  }
-
-  /** Whether that copy consists of the state only (R-S3). */
-  get isStateOnly(): boolean {
-    return this.#receiver.isStateOnly
-  }
-
-  /** See SnapshotSender. */
-  positionOf(peer: string): number | null {
-    return this.#sender.positionOf(peer)
-  }
-
-  /** The member whose snapshot is being copied, by its configuration; null if there is none. */
-  get sourceMember(): Member | null {
-    return this.#receiver.sourceMember
-  }
-
   committed(index: number): void {
     // A node that lacks its state needs the copy, whatever is committed.
-    if (!this.#core.lacksState) this.#receiver.committed(index)
-  }
-
-  /** First byte of the log that must not be trimmed yet. */
-  get floor(): number {
-    return this.#sender.floor
+    if (!this.#core.lacksState) this.receiver.committed(index)
   }
 
   get progress(): SnapshotProgress[] {
-    return [...this.#sender.progress, ...this.#receiver.progress]
+    return [...this.sender.progress, ...this.receiver.progress]
   }
 
   stop(): Promise<void> {
-    this.#sender.stop()
-    return this.#receiver.stop()
+    this.sender.stop()
+    return this.receiver.stop()
   }
 }
