@@ -60,7 +60,7 @@ const UNKNOWN = -1
  * The next block begins with a copy of the current frame; the reader then no longer uses this one.
  */
 export class PeerFrameReader implements ReceiveBuffer {
-  #frameBytesMax: number
+  frameBytesMax: number
   readonly #blocks: Blocks
   #block: Buffer = EMPTY
   #start = 0
@@ -69,12 +69,8 @@ export class PeerFrameReader implements ReceiveBuffer {
   #retainedEnd = 0
 
   constructor(frameBytesMax: number, blocks: Blocks) {
-    this.#frameBytesMax = frameBytesMax
+    this.frameBytesMax = frameBytesMax
     this.#blocks = blocks
-  }
-
-  set frameBytesMax(bytes: number) {
-    this.#frameBytesMax = bytes
   }
 
   /** Whether bytes remain that `next` has not returned. */
@@ -89,7 +85,7 @@ export class PeerFrameReader implements ReceiveBuffer {
       this.#end = this.#retainedEnd
     }
     // `next` rejects a length above the limit; do not allocate for it.
-    const frameBytes = Math.min(this.#frameBytes(), this.#frameBytesMax)
+    const frameBytes = Math.min(this.#frameBytes(), this.frameBytesMax)
     if (
       this.#block.length - this.#end < SPACE_BYTES_MIN ||
       this.#start + frameBytes > this.#block.length
@@ -109,8 +105,8 @@ export class PeerFrameReader implements ReceiveBuffer {
   next(): Frame | null {
     const length = this.#frameBytes()
     if (length === UNKNOWN) return null
-    if (length > this.#frameBytesMax) {
-      throw new WireError(`frame of ${length} bytes, limit ${this.#frameBytesMax}`)
+    if (length > this.frameBytesMax) {
+      throw new WireError(`frame of ${length} bytes, limit ${this.frameBytesMax}`)
     }
     if (length < FRAME_PREFIX_BYTES + this.#block.readUInt16BE(this.#start + 4)) {
       throw new WireError(`frame of ${length} bytes is shorter than its header`)
@@ -132,7 +128,7 @@ export class PeerFrameReader implements ReceiveBuffer {
     const rest = this.#block.subarray(this.#start, this.#end)
     const needed = Math.max(rest.length, frameBytes)
     const { blockBytes } = this.#blocks
-    const usual = Math.min(blockBytes, this.#frameBytesMax)
+    const usual = Math.min(blockBytes, this.frameBytesMax)
     const bytes = Math.max(usual, needed + SPACE_BYTES_MIN)
     const before = this.#block
     this.#block = bytes === blockBytes ? this.#blocks.take(bytes) : Buffer.allocUnsafeSlow(bytes)

@@ -2,18 +2,7 @@
  * Encodes the core's messages as frames: field tables, and the functions that convert each message
  * to and from its header. Entries follow the header as they are on disk.
  */
-import type {
-  Message,
-  RepairMessage,
-  RepairReplyMessage,
-  RepairResult,
-  SnapshotDoneMessage,
-  SnapshotOfferMessage,
-  TimeoutNowMessage,
-  VoteMessage,
-  VoteReason,
-  VoteReplyMessage
-} from '../core/types.ts'
+import type { Message, RepairResult, VoteReason } from '../core/types.ts'
 import { decodeAppend, decodeAppendReply, encodeAppend, encodeAppendReply } from './appends.ts'
 import { codec } from './codec.ts'
 import { type Frame, WireError } from './frame.ts'
@@ -154,37 +143,28 @@ export function decodeMessage(frame: Frame): Message | null {
     case FrameType.keepAlive:
       return { type: 'keepAlive', ...keepAlive.decode(frame.header) }
     case FrameType.vote:
-      return { type: 'vote', ...vote.decode(frame.header) } satisfies VoteMessage
+      return { type: 'vote', ...vote.decode(frame.header) }
     case FrameType.voteReply: {
       const message = voteReply.decode(frame.header)
       const reason = within(message.reason, REASON_MAX, 'VoteReply.reason') as VoteReason
-      return { type: 'voteReply', ...message, reason } satisfies VoteReplyMessage
+      return { type: 'voteReply', ...message, reason }
     }
     case FrameType.timeoutNow:
-      return {
-        type: 'timeoutNow',
-        ...timeoutNow.decode(frame.header)
-      } satisfies TimeoutNowMessage
+      return { type: 'timeoutNow', ...timeoutNow.decode(frame.header) }
     case FrameType.repair: {
       const { index, term, headerCrc } = repair.decode(frame.header)
       within(headerCrc, 0x1_0000_0000, 'Repair.headerCrc')
-      return { type: 'repair', index, term, headerCrc: headerCrc - 1 } satisfies RepairMessage
+      return { type: 'repair', index, term, headerCrc: headerCrc - 1 }
     }
     case FrameType.repairReply: {
       const message = repairReply.decode(frame.header)
       const result = within(message.answer, REPAIR_RESULT_MAX, 'RepairReply.answer') as RepairResult
-      return { type: 'repairReply', ...message, answer: result } satisfies RepairReplyMessage
+      return { type: 'repairReply', ...message, answer: result }
     }
     case FrameType.snapshotOffer:
-      return {
-        type: 'snapshotOffer',
-        ...snapshotOffer.decode(frame.header)
-      } satisfies SnapshotOfferMessage
+      return { type: 'snapshotOffer', ...snapshotOffer.decode(frame.header) }
     case FrameType.snapshotDone:
-      return {
-        type: 'snapshotDone',
-        ...snapshotDone.decode(frame.header)
-      } satisfies SnapshotDoneMessage
+      return { type: 'snapshotDone', ...snapshotDone.decode(frame.header) }
     default:
       return null
   }

@@ -11,7 +11,7 @@ import {
   silentLogger
 } from '../../../src/platform/index.ts'
 import { DEFAULT_TIMINGS } from '../../../src/raft/core/index.ts'
-import { Inbound } from '../../../src/raft/node/transport/inbound.ts'
+import { Inbound, type InboundEvents } from '../../../src/raft/node/transport/inbound.ts'
 import { PeerStream, type PeerStreamEvents } from '../../../src/raft/node/transport/peerStream.ts'
 import {
   Capability,
@@ -295,23 +295,30 @@ async function streamTo(
   const { port } = server.address() as net.AddressInfo
   const logger = new RecordingLogger()
   const stream = new PeerStream(
-    createRealPlatform(),
-    logger,
     { id: 'n1', addresses: [{ host: '127.0.0.1', port }] },
-    { ...DEFAULT_TIMINGS, reconnectMinMs: 20, reconnectMaxMs: 200, connectTimeoutMs: 60_000 },
     {
-      hello: () => HELLO,
-      peerTimeoutMs: () => 60_000,
-      reported() {},
-      streamUp: () => null,
-      streamDown: () => {},
-      peerGone: () => {},
-      frame: () => {},
-      chunkDone: () => {},
-      rejectedBy: () => {},
-      ...events
-    },
-    null
+      platform: createRealPlatform(),
+      logger,
+      secret: null,
+      timings: {
+        ...DEFAULT_TIMINGS,
+        reconnectMinMs: 20,
+        reconnectMaxMs: 200,
+        connectTimeoutMs: 60_000
+      },
+      events: {
+        hello: () => HELLO,
+        peerTimeoutMs: () => 60_000,
+        reported() {},
+        streamUp: () => null,
+        streamDown: () => {},
+        peerGone: () => {},
+        frame: () => {},
+        chunkDone: () => {},
+        rejectedBy: () => {},
+        ...events
+      }
+    }
   )
   t.teardown(() => {
     stream.stop()
@@ -372,7 +379,7 @@ t.test('a member that does not read its requests loses its connection', async t 
 
 t.test('a member that does not read its replies loses its connection', async t => {
   const lost: string[] = []
-  const inbound = new Inbound(createRealPlatform(), silentLogger, null, {
+  const events: InboundEvents = {
     hello: () => HELLO,
     peerTimeoutMs: () => 600_000,
     report: () => ({ diskBytes: 0, settings: '', brokerAddress: '', internalAddress: '' }),
@@ -380,7 +387,9 @@ t.test('a member that does not read its replies loses its connection', async t =
     inboundDown: peerId => lost.push(peerId),
     frame: () => {},
     chunkDone: () => {}
-  })
+  }
+  const platform = createRealPlatform()
+  const inbound = new Inbound({ platform, logger: silentLogger, secret: null, events })
   const port = await freePort()
   await inbound.listen(port)
   const member = new Outsider(port)

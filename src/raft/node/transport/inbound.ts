@@ -1,11 +1,4 @@
-import {
-  type Listener,
-  type Logger,
-  LogThrottle,
-  type Platform,
-  type Socket,
-  type Timer
-} from '../../../platform/index.ts'
+import { type Listener, LogThrottle, type Socket, type Timer } from '../../../platform/index.ts'
 import {
   encodeFrameHead,
   FRAME_BYTES_MAX,
@@ -23,9 +16,9 @@ import {
   WireError,
   WireRejectCode
 } from '../../wire/index.ts'
-import type { Bytes } from './peerStream.ts'
+import type { Bytes, PeerStreamOptions } from './peerStream.ts'
 import { type RemoteProcess, remoteProcessOf } from './remoteProcess.ts'
-import type { Nonces, SharedSecret } from './sharedSecret.ts'
+import type { Nonces } from './sharedSecret.ts'
 import { Traffic } from './traffic.ts'
 
 /** How long a port that is in use is retried. */
@@ -58,12 +51,13 @@ export interface InboundEvents {
   chunkDone(): void
 }
 
+interface InboundOptions extends Pick<PeerStreamOptions, 'platform' | 'logger' | 'secret'> {
+  readonly events: InboundEvents
+}
+
 /** Accepts the peers' streams on the raft port. A new stream of a peer replaces its old one. */
 export class Inbound {
-  readonly #platform: Platform
-  readonly #logger: Logger
-  readonly #secret: SharedSecret | null
-  readonly #events: InboundEvents
+  readonly #options: InboundOptions
   readonly #sessions = new Map<string, PeerSession>()
   readonly #sockets = new Set<Socket>()
   readonly #handshaking = new Set<Socket>()
@@ -71,21 +65,13 @@ export class Inbound {
   /** By message: several nodes may be rejected alternately. */
   readonly #rejections: LogThrottle
 
-  constructor(
-    platform: Platform,
-    logger: Logger,
-    secret: SharedSecret | null,
-    events: InboundEvents
-  ) {
-    this.#platform = platform
-    this.#logger = logger
-    this.#secret = secret
-    this.#events = events
-    this.#rejections = new LogThrottle(platform.clock, REJECTION_LOG_PERIOD_MS)
+  constructor(options: InboundOptions) {
+    this.#options = options
+    this.#rejections = new LogThrottle(options.platform.clock, REJECTION_LOG_PERIOD_MS)
   }
 
   async listen(port: number, host?: string): Promise<void> {
-    this.#listener = await this.#platform.network.listen(
+    this.#listener = await this.#options.platform.network.listen(
       { ...(host !== undefined && { host }), port, bindRetryMs: BIND_RETRY_MS },
       socket => this.#accept(socket)
     )
@@ -150,18 +136,19 @@ export class Inbound {
     }
     this.#sockets.add(socket)
     this.#handshaking.add(socket)
-    const { clock } = this.#platform
+    const { clock } = this.#options.platform
     // Read the address now: a closed socket has none.
     const address = socket.remoteAddress
-    const reader = new PeerFrameReader(HANDSHAKE_FRAME_BYTES_MAX, this.#platform.blocks)
+    const reader = new PeerFrameReader(HANDSHAKE_FRAME_BYTES_MAX, this.#options.platform.blocks)
     const traffic = new Traffic()
     let session: PeerSession | null = null
     let nonces: Nonces | null = null
     let silentMs = 0
     /** Rejected or broken: further bytes are ignored. */
     let isDiscarding = false
-    let watchdog: Timer = clock.after(Math.max(HANDSHAKE_MS, this.#events.peerTimeoutMs()), () =>
-      socket.destroy(new Error('no Hello was received'))
+    let watchdog: Timer = clock.after(
+      Math.max(HANDSHAKE_MS, this.#options.events.peerTimeoutMs()),
+      () => socket.destroy(new Error('no Hello was received'))
     )
     const received = (bytes: number): void => {
       if (isDiscarding) return
@@ -185,33 +172,33 @@ export class Inbound {
             watchdog.cancel()
             watchdog = clock.every(IDLE_CHECK_MS, () => {
               // The peer, which reconnects, times out first.
-              if (silentMs >= 2 * this.#events.peerTimeoutMs())
+              if (silentMs >= 2 * this.#options.events.peerTimeoutMs())
                 socket.destroy(new Error('nothing was received, not even a ping'))
               silentMs += IDLE_CHECK_MS
             })
           } else if (frame.type === FrameType.ping) {
             const wallMs = Math.max(0, Math.floor(clock.wallMs()))
-            const pong = pongCodec.encode({ wallMs, ...this.#events.report() })
+            const pong = pongCodec.encode({ wallMs, ...this.#options.events.report() })
             socket.write([encodeFrameHead(FrameType.pong, pong, 0)])
             traffic.secondPassed()
             session.pingedMs = clock.wallMs()
             session.process.lastSeenMs = clock.monotonicMs()
           } else if (this.#sessions.get(session.peerId) === session) {
-            this.#events.frame(session.peerId, frame)
+            this.#options.events.frame(session.peerId, frame)
           }
         }
       } catch (error) {
         if (!(error instanceof WireError)) throw error
         isDiscarding = true
         const peer = session?.peerId ?? 'an unknown peer'
-        this.#logger.warn(`LMQ1043: Dropped a connection of ${peer}`, {
+        this.#options.logger.warn(`LMQ1043: Dropped a connection of ${peer}`, {
           reason: error.message,
           address: socket.remoteAddress
         })
         socket.destroy(error)
       }
       if (reader.hasPartialFrame) traffic.hasPartialFrame = true
-      if (session !== null) this.#events.chunkDone()
+      if (session !== null) this.#options.events.chunkDone()
     }
     socket.onData({ nextSpace: () => reader.nextSpace(), received })
     socket.onClose(error => {
@@ -223,7 +210,7 @@ export class Inbound {
       this.#handshaking.delete(socket)
       if (session === null || this.#sessions.get(session.peerId) !== session) return
       this.#sessions.delete(session.peerId)
-      this.#events.inboundDown(session.peerId)
+      this.#options.events.inboundDown(session.peerId)
     })
   }
 
@@ -232,7 +219,7 @@ export class Inbound {
    * Hello needs no proof. An unauthenticated peer learns nothing else.
    */
   #challenge(socket: Socket, hello: Hello): Nonces | null {
-    const secret = this.#secret
+    const secret = this.#options.secret
     if (secret === null || hello.nonce === '') return null
     const nonces = { opener: hello.nonce, acceptor: secret.nonce() }
     const reply = helloReplyCodec.encode({
@@ -248,7 +235,7 @@ export class Inbound {
 
   /** Returns why the peer's proof does not suffice; null if it does or none is needed. */
   #checkProof(hello: Hello, nonces: Nonces | null): HandshakeRejection | null {
-    const secret = this.#secret
+    const secret = this.#options.secret
     if (secret === null) return null
     if (nonces !== null ? secret.isOpener(hello, nonces) : !secret.isRequired) return null
     const remark =
@@ -265,12 +252,12 @@ export class Inbound {
     traffic: Traffic
   ): PeerSession | null {
     const proofRejection = this.#checkProof(hello, nonces)
-    const rejection = proofRejection ?? this.#events.checkHello(hello)
+    const rejection = proofRejection ?? this.#options.events.checkHello(hello)
     const reply = helloReplyCodec.encode({
-      ...(proofRejection === null ? this.#events.hello() : EMPTY_REPLY),
+      ...(proofRejection === null ? this.#options.events.hello() : EMPTY_REPLY),
       refuseCode: rejection?.code ?? 0,
       remark: rejection?.remark ?? '',
-      proof: nonces === null ? '' : this.#secret!.proofOfAcceptor(nonces)
+      proof: nonces === null ? '' : this.#options.secret!.proofOfAcceptor(nonces)
     })
     socket.write([encodeFrameHead(FrameType.helloReply, reply, 0)])
     if (rejection !== null) {
@@ -281,7 +268,7 @@ export class Inbound {
       socket.end()
       return null
     }
-    const { clock } = this.#platform
+    const { clock } = this.#options.platform
     const session: PeerSession = {
       peerId: hello.nodeId,
       hello,
@@ -299,7 +286,7 @@ export class Inbound {
 
   /** Logs each message at most twice a minute, because a rejected node retries twice a second. */
   #logRejection(message: string, address: string): void {
-    if (this.#rejections.isDue(message)) this.#logger.warn(message, { address })
+    if (this.#rejections.isDue(message)) this.#options.logger.warn(message, { address })
   }
 }
 

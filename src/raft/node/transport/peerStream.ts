@@ -89,6 +89,15 @@ export interface PeerStreamEvents {
   rejectedBy(peerId: string, rejection: HandshakeRejection): void
 }
 
+export interface PeerStreamOptions {
+  readonly platform: Platform
+  readonly logger: Logger
+  readonly timings: RaftTimings
+  /** null if the group has no secret. */
+  readonly secret: SharedSecret | null
+  readonly events: PeerStreamEvents
+}
+
 interface Opening {
   readonly kind: 'opening'
   readonly socket: Socket
@@ -119,11 +128,7 @@ export class PeerStream {
   /** The peer's reply to the Hello; null while not connected. */
   #reply: HelloReply | null = null
   #process: RemoteProcess | null = null
-  readonly #platform: Platform
-  readonly #logger: Logger
-  readonly #timings: RaftTimings
-  readonly #events: PeerStreamEvents
-  readonly #secret: SharedSecret | null
+  readonly #options: PeerStreamOptions
   #state: State = { kind: 'stopped' }
   #backoffMs = 0
   /** The node that responded is not the expected member; it is retried like an unreachable one. */
@@ -148,22 +153,11 @@ export class PeerStream {
   #problem: string | null = null
   readonly traffic = new Traffic()
 
-  constructor(
-    platform: Platform,
-    logger: Logger,
-    peer: PeerAddresses,
-    timings: RaftTimings,
-    events: PeerStreamEvents,
-    secret: SharedSecret | null
-  ) {
-    this.#platform = platform
-    this.#secret = secret
-    this.#sent = new SentBytes(platform.blocks)
-    this.#logger = logger
+  constructor(peer: PeerAddresses, options: PeerStreamOptions) {
+    this.#options = options
+    this.#sent = new SentBytes(options.platform.blocks)
     this.#id = peer.id
     this.#addresses = peer.addresses
-    this.#timings = timings
-    this.#events = events
   }
 
   get up(): boolean {
@@ -182,7 +176,9 @@ export class PeerStream {
 
   /** In whole ms; null while not connected. */
   get roundTripMs(): number | null {
-    return this.up ? Math.round(this.#pings.roundTripMs(this.#platform.clock.monotonicMs())) : null
+    return this.up
+      ? Math.round(this.#pings.roundTripMs(this.#options.platform.clock.monotonicMs()))
+      : null
   }
 
   get problem(): string | null {
@@ -217,7 +213,7 @@ export class PeerStream {
     this.#at = 0
     this.#connectedAt = null
     this.#connectFailuresInARow = 0
-    this.#logger.info(`Address of ${this.#id} changed`, {
+    this.#options.logger.info(`Address of ${this.#id} changed`, {
       addresses: addresses.map(({ host, port }) => `${host}:${port}`).join(' ')
     })
     this.reconnectNow()
@@ -234,7 +230,7 @@ export class PeerStream {
     this.#pending.push(head)
     for (const { bytes } of entries) {
       this.#pending.push(bytes)
-      this.#platform.blocks.hold(bytes)
+      this.#options.platform.blocks.hold(bytes)
     }
   }
 
@@ -279,25 +275,26 @@ export class PeerStream {
 
   #connect(): void {
     const { host, port } = this.#address
-    const { connectTimeoutMs } = this.#timings
+    const { connectTimeoutMs } = this.#options.timings
     const helloTimeoutMs =
       connectTimeoutMs * 2 ** Math.min(this.#helloTimeoutsInARow, HELLO_DOUBLINGS_MAX)
-    const socket = this.#platform.network.connect({
+    const socket = this.#options.platform.network.connect({
       host,
       port,
       timeoutMs:
-        connectTimeoutMs + Math.min(this.#pings.lastRoundTripMs, this.#events.peerTimeoutMs()),
-      handshakeTimeoutMs: Math.max(TLS_HANDSHAKE_MS, this.#events.peerTimeoutMs())
+        connectTimeoutMs +
+        Math.min(this.#pings.lastRoundTripMs, this.#options.events.peerTimeoutMs()),
+      handshakeTimeoutMs: Math.max(TLS_HANDSHAKE_MS, this.#options.events.peerTimeoutMs())
     })
-    const nonce = this.#secret?.nonce() ?? ''
+    const nonce = this.#options.secret?.nonce() ?? ''
     const opening: Opening = { kind: 'opening', socket, deadline: null, nonce, challenge: '' }
     this.#state = opening
-    const reader = new PeerFrameReader(HANDSHAKE_FRAME_BYTES_MAX, this.#platform.blocks)
+    const reader = new PeerFrameReader(HANDSHAKE_FRAME_BYTES_MAX, this.#options.platform.blocks)
     let broken = false
     socket.onConnect(() => {
       if (this.#state !== opening) return
       this.#connectFailuresInARow = 0
-      opening.deadline = this.#platform.clock.after(helloTimeoutMs, () => {
+      opening.deadline = this.#options.platform.clock.after(helloTimeoutMs, () => {
         this.#helloTimeoutsInARow += 1
         socket.destroy(new Error('no reply to the Hello'))
       })
@@ -313,7 +310,7 @@ export class PeerStream {
         for (let frame = reader.next(); frame !== null; frame = reader.next()) {
           if (frame.type === FrameType.pong) this.#onPong(frame)
           else if (frame.type !== FrameType.helloReply) {
-            if (this.#isUpOn(socket)) this.#events.frame(this.#id, frame)
+            if (this.#isUpOn(socket)) this.#options.events.frame(this.#id, frame)
           } else if (this.#state === opening) {
             const reply = helloReplyCodec.decode(frame.header)
             if (this.#isChallenge(opening, reply)) continue
@@ -327,16 +324,16 @@ export class PeerStream {
         socket.destroy(error)
       }
       if (reader.hasPartialFrame) this.traffic.hasPartialFrame = true
-      this.#events.chunkDone()
+      this.#options.events.chunkDone()
     }
     socket.onData({ nextSpace: () => reader.nextSpace(), received })
     socket.onClose(error => this.#closed(socket, error))
   }
 
   #sendHello({ socket, nonce, challenge }: Opening): void {
-    const hello = { ...this.#events.hello(), nonce }
+    const hello = { ...this.#options.events.hello(), nonce }
     const nonces = { opener: nonce, acceptor: challenge }
-    if (challenge !== '') hello.proof = this.#secret!.proofOfOpener(hello, nonces)
+    if (challenge !== '') hello.proof = this.#options.secret!.proofOfOpener(hello, nonces)
     socket.write([encodeFrameHead(FrameType.hello, helloCodec.encode(hello), 0)])
   }
 
@@ -346,8 +343,9 @@ export class PeerStream {
    */
   #isChallenge(opening: Opening, reply: HelloReply): boolean {
     const isSecretChallenge = reply.refuseCode === WireRejectCode.secret && reply.nonce !== ''
-    if (!isSecretChallenge || this.#secret === null || opening.challenge !== '') return false
-    if (this.#secret.isAcceptor(reply, { opener: opening.nonce, acceptor: reply.nonce })) {
+    if (!isSecretChallenge || this.#options.secret === null || opening.challenge !== '')
+      return false
+    if (this.#options.secret.isAcceptor(reply, { opener: opening.nonce, acceptor: reply.nonce })) {
       opening.challenge = reply.nonce
       this.#sendHello(opening)
     } else {
@@ -360,7 +358,11 @@ export class PeerStream {
   #onHelloReply(socket: Socket, opening: Opening, reply: HelloReply): void {
     opening.deadline?.cancel()
     this.#helloTimeoutsInARow = 0
-    if (this.#secret?.isRequired === true && opening.challenge === '' && reply.refuseCode === 0) {
+    if (
+      this.#options.secret?.isRequired === true &&
+      opening.challenge === '' &&
+      reply.refuseCode === 0
+    ) {
       this.#logRejection(`${this.#id} has no raftSecret, which this node requires`)
       socket.destroy()
       return
@@ -369,19 +371,19 @@ export class PeerStream {
       const rejection = { code: reply.refuseCode, remark: reply.remark }
       this.#logRejection(`${this.#id} rejected this node: ${reply.remark}`)
       socket.destroy()
-      this.#events.rejectedBy(this.#id, rejection)
+      this.#options.events.rejectedBy(this.#id, rejection)
       return
     }
     this.#reportedDead = false
     this.#pings = new Pings()
-    const pings = this.#platform.clock.every(PING_PERIOD_MS, () => this.#ping(socket))
+    const pings = this.#options.platform.clock.every(PING_PERIOD_MS, () => this.#ping(socket))
     this.#state = { kind: 'up', socket, pings }
     this.#connectedAt = this.#address
     this.#reply = reply
-    this.#process = remoteProcessOf(reply, socket, this.#platform.clock.monotonicMs())
+    this.#process = remoteProcessOf(reply, socket, this.#options.platform.clock.monotonicMs())
     // Ping before any vote is requested: a leader must know the time.
     this.#ping(socket)
-    const rejection = this.#events.streamUp(this.#id, reply)
+    const rejection = this.#options.events.streamUp(this.#id, reply)
     this.#isWrongPeer = rejection !== null
     if (rejection !== null) {
       this.#logRejection(
@@ -393,7 +395,7 @@ export class PeerStream {
     this.#backoffMs = 0
     this.#lastError = ''
     this.#lastRejection = ''
-    this.#logger.info(`Connected to ${this.#id}`, {
+    this.#options.logger.info(`Connected to ${this.#id}`, {
       host: this.#address.host,
       port: this.#address.port
     })
@@ -406,20 +408,20 @@ export class PeerStream {
   #ping(socket: Socket): void {
     this.traffic.secondPassed()
     const { silentMs } = this.#pings
-    if (silentMs >= this.#events.peerTimeoutMs()) {
+    if (silentMs >= this.#options.events.peerTimeoutMs()) {
       socket.destroy(new Error(`nothing was received for ${silentMs} ms`))
       return
     }
-    this.#pings.sent(this.#platform.clock.monotonicMs())
+    this.#pings.sent(this.#options.platform.clock.monotonicMs())
     socket.write([PING_FRAME])
   }
 
   #onPong({ header }: Frame): void {
-    const nowMs = this.#platform.clock.monotonicMs()
+    const nowMs = this.#options.platform.clock.monotonicMs()
     if (this.#process !== null) this.#process.lastSeenMs = nowMs
     const { wallMs, ...report } = pongCodec.decode(header)
     this.#pings.pong(wallMs, nowMs)
-    if (this.up) this.#events.reported(this.#id, report)
+    if (this.up) this.#options.events.reported(this.#id, report)
   }
 
   #closed(socket: Socket, error: Error | null): void {
@@ -446,17 +448,17 @@ export class PeerStream {
       this.#at = (this.#at + 1) % this.#addresses.length
     }
     this.#isWrongPeer = false
-    const timer = this.#platform.clock.after(delayMs, () => this.#connect())
+    const timer = this.#options.platform.clock.after(delayMs, () => this.#connect())
     this.#state = { kind: 'waiting', timer }
-    if (wasUp) this.#events.streamDown(this.#id)
+    if (wasUp) this.#options.events.streamDown(this.#id)
     if (canConfirmDeath && this.#connectFailuresInARow >= 2 && !this.#reportedDead) {
       this.#reportedDead = true
-      this.#events.peerGone(this.#id)
+      this.#options.events.peerGone(this.#id)
     }
   }
 
   #nextBackoff(): number {
-    const { reconnectMinMs, reconnectMaxMs } = this.#timings
+    const { reconnectMinMs, reconnectMaxMs } = this.#options.timings
     this.#backoffMs = Math.min(reconnectMaxMs, Math.max(reconnectMinMs, this.#backoffMs * 2))
     return this.#backoffMs
   }
@@ -475,9 +477,9 @@ export class PeerStream {
     else {
       if (this.#resetsInARow === 0) this.#problem = null
       if (state.kind === 'up')
-        this.#logger.warn(`LMQ1047: Lost connection to ${this.#id}`, { cause })
+        this.#options.logger.warn(`LMQ1047: Lost connection to ${this.#id}`, { cause })
       else if (cause !== this.#lastError && error !== null)
-        this.#logger.info(`Cannot reach ${this.#id}`, { cause })
+        this.#options.logger.info(`Cannot reach ${this.#id}`, { cause })
     }
     this.#lastError = cause
   }
@@ -489,14 +491,14 @@ export class PeerStream {
 
   /** Logs a persistent problem, at most twice a minute. */
   #warn(message: string): void {
-    const nowMs = this.#platform.clock.monotonicMs()
+    const nowMs = this.#options.platform.clock.monotonicMs()
     this.#problem = message
-    this.#backoffMs = this.#timings.reconnectMaxMs
+    this.#backoffMs = this.#options.timings.reconnectMaxMs
     if (message === this.#lastRejection && nowMs - this.#lastRejectionMs < REJECTION_LOG_PERIOD_MS)
       return
     this.#lastRejection = message
     this.#lastRejectionMs = nowMs
-    this.#logger.warn(`LMQ1048: ${message}`)
+    this.#options.logger.warn(`LMQ1048: ${message}`)
   }
 }
 

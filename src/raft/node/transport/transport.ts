@@ -1,6 +1,4 @@
-import type { Logger, Platform } from '../../../platform/index.ts'
 import type { Message } from '../../core/index.ts'
-import type { RaftTimings } from '../../types.ts'
 import {
   encodeFrameHead,
   encodeMessage,
@@ -9,27 +7,27 @@ import {
 } from '../../wire/index.ts'
 import type { ClockReading } from '../clocks/groupClock.ts'
 import { Inbound, type InboundEvents } from './inbound.ts'
-import { type Bytes, type PeerAddresses, PeerStream, type PeerStreamEvents } from './peerStream.ts'
+import {
+  type Bytes,
+  type PeerAddresses,
+  PeerStream,
+  type PeerStreamEvents,
+  type PeerStreamOptions
+} from './peerStream.ts'
 import {
   areBothRunning,
   duplicateProcessRejection,
   isOlder,
   remoteProcessOf
 } from './remoteProcess.ts'
-import type { SharedSecret } from './sharedSecret.ts'
 
 export type TransportEvents = InboundEvents & PeerStreamEvents
 
-export interface TransportOptions {
-  platform: Platform
-  logger: Logger
+export interface TransportOptions extends PeerStreamOptions {
   /** Address that this node listens on; undefined for all. */
   host?: string | undefined
   /** Port that this node listens on. */
   port: number
-  timings: RaftTimings
-  /** null if the group has none. */
-  secret: SharedSecret | null
   events: TransportEvents
 }
 
@@ -46,15 +44,12 @@ export interface LastSecond {
  */
 export class Transport {
   readonly #options: TransportOptions
-  readonly #port: number
   readonly #inbound: Inbound
   readonly #streams = new Map<string, PeerStream>()
 
   constructor(options: TransportOptions) {
-    const { platform, logger, port, events, secret } = options
     this.#options = options
-    this.#port = port
-    this.#inbound = new Inbound(platform, logger, secret, events)
+    this.#inbound = new Inbound(options)
   }
 
   /**
@@ -62,7 +57,8 @@ export class Transport {
    * no node can join.
    */
   async listen(): Promise<void> {
-    if (this.#port > 0) await this.#inbound.listen(this.#port, this.#options.host)
+    const { port, host } = this.#options
+    if (port > 0) await this.#inbound.listen(port, host)
   }
 
   /**
@@ -70,7 +66,6 @@ export class Transport {
    * that.
    */
   connectTo(peers: readonly PeerAddresses[]): string[] {
-    const { platform, logger, timings, events, secret } = this.#options
     const lost: string[] = []
     const desired = new Set(peers.map(peer => peer.id))
     for (const [id, stream] of this.#streams) {
@@ -85,7 +80,7 @@ export class Transport {
         known.setAddresses(peer.addresses)
         continue
       }
-      const stream = new PeerStream(platform, logger, peer, timings, events, secret)
+      const stream = new PeerStream(peer, this.#options)
       this.#streams.set(peer.id, stream)
       stream.start()
     }
