@@ -1,8 +1,9 @@
+import { Mutex } from '../../platform/index.ts'
 import type { EntryLocation, Truncation } from '../core/index.ts'
 import { type Entry, EntryKind, entryHeaderCrc } from './entry.ts'
 import { LogError, LogFailedError } from './errors.ts'
 import { unitOf } from './indexFile.ts'
-import { closeFiles, LOG_DEFAULTS, type LogParts, logStatistics } from './logParts.ts'
+import { closeFiles, LOG_DEFAULTS, type LogParts } from './logParts.ts'
 import { storedConfiguration } from './metadata/configurations.ts'
 import { assertKeepsVote } from './metadata/hardState.ts'
 import { WatermarkSaver } from './metadata/watermark.ts'
@@ -57,7 +58,7 @@ export class DiskLog extends ReadableLog {
   readonly #watermark: WatermarkSaver
   #failure: Error | null = null
   #newestSegment: Segment
-  #trims: Promise<unknown> = Promise.resolve()
+  readonly #trims = new Mutex()
 
   constructor(options: LogOptions, parts: LogParts) {
     super(options, parts)
@@ -68,21 +69,11 @@ export class DiskLog extends ReadableLog {
     this.commitIndex = Math.max(parts.recovery.commit, this.hardState.start.index)
     this.#released = this.hardState.start.index
     this.committedPosition = this.index.locations.endAt(this.commitIndex)
-    this.#writer = new SegmentWriter(
-      parts.segments,
-      options.clock,
-      options.flushMode,
-      this.endPosition
-    )
+    const { clock, flushMode, flushIntervalMs } = options
+    const { segments, journal, acknowledged } = parts
+    this.#writer = new SegmentWriter(segments, clock, flushMode, this.endPosition)
     this.#queue = new StorageQueue(
-      {
-        clock: options.clock,
-        writer: this.#writer,
-        journal: parts.journal,
-        acknowledged: parts.acknowledged,
-        flushMode: options.flushMode,
-        flushIntervalMs: options.flushIntervalMs
-      },
+      { clock, writer: this.#writer, journal, acknowledged, flushMode, flushIntervalMs },
       {
         written: done => this.#written(done),
         journaled: done => this.#report(done),
@@ -279,9 +270,7 @@ export class DiskLog extends ReadableLog {
    * Removes whole segments below `position`, where entry `index` begins. Saves the new start first.
    */
   trimPrefix(index: number, position: number): Promise<void> {
-    const trim = this.#trims.then(() => this.#trim(index, position))
-    this.#trims = trim.catch(() => {})
-    return trim
+    return this.#trims.run(() => this.#trim(index, position))
   }
 
   async #trim(index: number, position: number): Promise<void> {
@@ -320,7 +309,16 @@ export class DiskLog extends ReadableLog {
   }
 
   statistics(): LogStatistics {
-    return logStatistics(this.#writer, this.#queue.queuedBytes, this.files.hardState, this.tail)
+    const { writes, syncs, bytesWritten, entriesWritten } = this.#writer
+    return {
+      writes: writes.summary(),
+      syncs: syncs.summary(),
+      hardStateSaves: this.files.hardState.latency.summary(),
+      bytesWritten,
+      entriesWritten,
+      cachedBytes: this.tail.bytes,
+      cachedEntries: this.tail.entries
+    }
   }
 
   /**
@@ -359,7 +357,7 @@ export class DiskLog extends ReadableLog {
     this.waits.close()
     this.untrack?.()
     await this.#queue.idle()
-    await Promise.all([this.#repairer.idle(), this.#trims, this.#preallocator.stop()])
+    await Promise.all([this.#repairer.idle(), this.#trims.settled(), this.#preallocator.stop()])
     try {
       if (orderly && this.#failure === null) await this.#saveOrderly()
     } catch (error) {

@@ -54,8 +54,8 @@ export class LogFailedError extends LogError {
 
 /** The directory cannot be opened as a log. The message explains why and what to do. */
 export class UnusableLogError extends LogError {
-  constructor(message: string, options?: ErrorOptions) {
-    super('LMQ_LOG_UNUSABLE', message, options)
+  constructor(message: string) {
+    super('LMQ_LOG_UNUSABLE', message)
   }
 }
 

@@ -110,7 +110,7 @@ export class IndexFile {
   /** Called when `writtenIndex` has increased. */
   onWritten: () => void = () => {}
   /** Highest index whose unit is written. */
-  writtenIndex: number
+  writtenIndex = 0
   /** Substitutes for the missing units of lost entries. */
   readonly estimates: EstimatedRun[] = []
   readonly #options: IndexFileOptions
@@ -126,10 +126,9 @@ export class IndexFile {
   #writing: Promise<void> | null = null
   #closed = false
 
-  constructor(options: IndexFileOptions, writtenIndex: number) {
+  constructor(options: IndexFileOptions) {
     this.#options = options
     this.#fileBytes = options.unitsPerFile * UNIT_BYTES
-    this.writtenIndex = writtenIndex
   }
 
   /** Adds the next unit. Units are written in a batch after a short delay. */

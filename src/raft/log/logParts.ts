@@ -5,9 +5,7 @@ import type { AcknowledgedMark } from './metadata/acknowledgedMark.ts'
 import type { ConfigurationFile } from './metadata/configurationFile.ts'
 import type { HardStateFile } from './metadata/hardState.ts'
 import type { Segments } from './segments.ts'
-import type { SegmentWriter } from './segmentWriter.ts'
-import type { TailCache } from './tailCache.ts'
-import type { LogStatistics, PrepareOptions, Recovery } from './types.ts'
+import type { PrepareOptions, Recovery } from './types.ts'
 
 const PREPARE: PrepareOptions = {
   aheadBytes: 64 * 1024 * 1024,
@@ -45,22 +43,4 @@ export async function closeFiles(files: LogFiles): Promise<void> {
   const others = [units, hardState, configurations, acknowledged, journal]
   const closing = [segments.closeAll(), ...others.map(file => file.close())]
   await Promise.all(closing.map(done => done.catch(() => {})))
-}
-
-export function logStatistics(
-  writer: SegmentWriter,
-  queuedBytes: number,
-  hardState: HardStateFile,
-  tail: TailCache
-): LogStatistics {
-  return {
-    writes: writer.writes.summary(),
-    syncs: writer.syncs.summary(),
-    hardStateSaves: hardState.latency.summary(),
-    bytesWritten: writer.bytesWritten,
-    entriesWritten: writer.entriesWritten,
-    cachedBytes: tail.bytes,
-    cachedEntries: tail.entries,
-    queuedBytes
-  }
 }

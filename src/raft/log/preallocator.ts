@@ -7,7 +7,13 @@ import {
 } from '../../platform/index.ts'
 import { joinPath } from './names.ts'
 import { Remover } from './remover.ts'
-import { RECYCLED_NAME, type Segments, SPARE_NAME, SPARE_UNFINISHED_NAME } from './segments.ts'
+import {
+  RECYCLED_NAME,
+  type Segment,
+  type Segments,
+  SPARE_NAME,
+  SPARE_UNFINISHED_NAME
+} from './segments.ts'
 import { isShortage } from './shortage.ts'
 import type { PrepareOptions } from './types.ts'
 
@@ -191,12 +197,7 @@ export class Preallocator {
    * Returns, for the last segment, the end of the log, the end of the preallocated zeros, and the
    * distance between them.
    */
-  #ahead(): {
-    last: ReturnType<Segments['last']>
-    end: number
-    from: number
-    preallocated: number
-  } {
+  #ahead(): { last: Segment; end: number; from: number; preallocated: number } {
     const last = this.#segments.last()
     const end = Math.min(this.#endPosition() - last.firstPosition, this.#segments.segmentBytes)
     // Whole blocks, because an append may write zeros to the end of its block meanwhile.
@@ -294,7 +295,7 @@ export class Preallocator {
     return length
   }
 
-  async #zero(segment: ReturnType<Segments['last']>, from: number, length: number): Promise<void> {
+  async #zero(segment: Segment, from: number, length: number): Promise<void> {
     const file = await this.#segments.acquire(segment)
     try {
       await this.#writeZeros(file, from, length, this.#segments.cachesAppends)

@@ -5,7 +5,7 @@ import {
   type SpanRead,
   type SpanResult
 } from '../../platform/index.ts'
-import type { Faults, LogIndex } from '../core/index.ts'
+import type { EntryLocation, Faults, LogIndex } from '../core/index.ts'
 import type { Entry } from './entry.ts'
 import { LogError } from './errors.ts'
 import type { IndexFile } from './indexFile.ts'
@@ -16,7 +16,6 @@ import { EntryReader } from './reader.ts'
 import { RepairWaits } from './repair/repairWaits.ts'
 import { verifyRange } from './repair/verify.ts'
 import type { Segments } from './segments.ts'
-import { SnapshotAccess } from './snapshots/shipping.ts'
 import { TailCache } from './tailCache.ts'
 import type { Fault, HardState, LogOptions, Recovery, SegmentInfo, VerifiedRange } from './types.ts'
 
@@ -30,8 +29,6 @@ export abstract class ReadableLog {
   readonly segmentFiles: Segments
   readonly units: IndexFile
   readonly tail: TailCache
-  /** For snapshots. */
-  readonly shipping: SnapshotAccess
   /** Configuration entries found at the start. Later ones are not added. */
   known: KnownConfigurations = { inLog: [], lost: [] }
   /**
@@ -75,7 +72,6 @@ export abstract class ReadableLog {
     this.reader = new EntryReader(this, options.readCacheBytes ?? LOG_DEFAULTS.readCacheBytes)
     this.untrack = options.share?.track(() => this.tail.memoryBytes + this.reader.cachedBytes)
     this.waits = new RepairWaits(options.clock, this.faults)
-    this.shipping = new SnapshotAccess(parts.segments, this.reader)
   }
 
   /** Called by the reader. */
@@ -216,7 +212,25 @@ export abstract class ReadableLog {
     visit: (entries: readonly Entry[]) => void = () => {}
   ): Promise<VerifiedRange> {
     this.assertOpen()
-    return verifyRange(this, this.reader, { fromIndex, maxBytes, visit })
+    return verifyRange(this, this.reader, fromIndex, maxBytes, visit)
+  }
+
+  /** Rejects with DamagedEntryError or TrimmedError. */
+  locate(index: number): Promise<EntryLocation> {
+    return this.reader.locate(index)
+  }
+
+  /**
+   * Reads `length` unchecked bytes of one segment from `position` on: fewer at the end of its file,
+   * null if it is trimmed.
+   */
+  async readUnchecked(position: number, length: number): Promise<Buffer | null> {
+    const segment = this.segmentFiles.at(position)
+    if (segment === null || segment.retired) return null
+    const target = Buffer.allocUnsafeSlow(length)
+    const inSegment = position - segment.firstPosition
+    const bytesRead = await this.segmentFiles.read(segment, target, length, inSegment)
+    return target.subarray(0, bytesRead)
   }
 
   /** Throws if the log is closed. */

@@ -1,4 +1,4 @@
-import { type Clock, type Disk, type Logger, pause } from '../../platform/index.ts'
+import { type Clock, type Disk, type Logger, Mutex, pause } from '../../platform/index.ts'
 
 const STEP_BYTES = 16 * 1024 * 1024
 /** Pause after each step, as a multiple of its duration. */
@@ -14,8 +14,7 @@ export class Remover {
   readonly #disk: Disk
   readonly #clock: Clock
   readonly #logger: Logger
-  #last: Promise<void> = Promise.resolve()
-  #waiting = 0
+  readonly #removals = new Mutex()
   #stopped = false
 
   constructor(disk: Disk, clock: Clock, logger: Logger) {
@@ -26,26 +25,22 @@ export class Remover {
 
   /** Whether files are waiting or being deleted. */
   get isBusy(): boolean {
-    return this.#waiting > 0
+    return this.#removals.pending > 0
   }
 
   /** Deletes a file, possibly only at the next start, so nothing may access it any more. */
   remove(path: string): void {
-    this.#waiting += 1
-    this.#last = this.#last
-      .then(() => this.#shrink(path))
+    this.#removals
+      .run(() => this.#shrink(path))
       .catch((error: Error) => {
         this.#logger.warn('LMQ1034: Could not delete a file', { path, error: error.message })
-      })
-      .finally(() => {
-        this.#waiting -= 1
       })
   }
 
   /** Resolves when no file is open. Unfinished ones stay. */
   async stop(): Promise<void> {
     this.#stopped = true
-    await this.#last
+    await this.#removals.settled()
   }
 
   async #shrink(path: string): Promise<void> {

@@ -121,6 +121,16 @@ export class Segments {
     if (this.#open > OPEN_FILES_MAX) this.#closeIdle()
   }
 
+  /** Runs `work` with the segment's file, which stays open until it has ended. */
+  async using<T>(segment: Segment, work: (file: DiskFile) => Promise<T>): Promise<T> {
+    const file = await this.acquire(segment)
+    try {
+      return await work(file)
+    } finally {
+      this.release(segment)
+    }
+  }
+
   #closeIdle(): void {
     for (const segment of this.list) {
       if (this.#open <= OPEN_FILES_MAX) return

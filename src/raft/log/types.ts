@@ -127,7 +127,6 @@ export interface LogStatistics {
   readonly entriesWritten: number
   readonly cachedBytes: number
   readonly cachedEntries: number
-  readonly queuedBytes: number
 }
 
 /** Background work that makes syncs cheap (R-D10, R-D11). */

@@ -41,7 +41,7 @@ export async function endOf(log: RaftLog, index: number): Promise<number | null>
   if (index > log.lastIndex) return null
   if (index === log.firstIndex - 1) return log.startPosition
   try {
-    const { position, sizeBytes } = await log.shipping.locate(index)
+    const { position, sizeBytes } = await log.locate(index)
     return position + sizeBytes
   } catch (error) {
     if (error instanceof LogError) return null

@@ -90,7 +90,7 @@ async function fetch(
     const bytes =
       part.file === STATE_NAME
         ? STATE.subarray(part.offset, part.offset + part.bytes)
-        : await from.process.log.shipping.read(Number(part.file) + part.offset, part.bytes)
+        : await from.process.log.readUnchecked(Number(part.file) + part.offset, part.bytes)
     await copy.write(part, bytes!)
   }
   return false
@@ -270,7 +270,7 @@ t.test(
     const disk = new MemoryDisk({ seed: 6 })
     const copy = await openCopy(disk.mount(), from.manifest)
     const part = (await copy.nextMissing(1500))!
-    const bytes = (await from.process.log.shipping.read(Number(part.file), part.bytes))!
+    const bytes = (await from.process.log.readUnchecked(Number(part.file), part.bytes))!
     bytes[700] = bytes[700]! ^ 1
     await copy.write(part, bytes)
     await t.rejects(fetch(from, copy), CopyDamagedError)

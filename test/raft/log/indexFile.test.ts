@@ -12,7 +12,7 @@ t.test('a truncation drops the pending units from its index on, and invents none
   ] as const) {
     const disk = new MemoryDisk().mount()
     const options = { disk, clock: new FakeClock(), directory: '.', unitsPerFile: 64, delayMs: 10 }
-    const units = new IndexFile(options, 0)
+    const units = new IndexFile(options)
     for (const index of [1, 2, 3])
       units.add(index, { position: 64 * index, term: 1, sizeBytes: 64, headerCrc: 0, bodyCrc: 0 })
     await units.zeroFrom(fromIndex)
@@ -34,7 +34,7 @@ function opened(unitsPerFile = 128) {
   const trace = new DiskTrace('/')
   const clock = new FakeClock()
   const options = { clock, directory: '.', unitsPerFile, delayMs: 10 }
-  const units = new IndexFile({ ...options, disk: trace.wrap(disk.mount()) }, 0)
+  const units = new IndexFile({ ...options, disk: trace.wrap(disk.mount()) })
   return { disk, trace, clock, units }
 }
 

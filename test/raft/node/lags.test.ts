@@ -10,7 +10,7 @@ function leading(given: Partial<PeerStatus>) {
   const peer = { state: 'replicate', intactIndex: 0, syncMs: 0, snapshotProblem: null, ...given }
   const core = { commitIndex: 1_000, electionTimeoutMs: 1_000, peerStatuses: () => [peer] }
   const locate = async (index: number) => ({ position: (index - 1) * 100, sizeBytes: 100 })
-  const log = { startPosition: 0, endPosition: 0, shipping: { locate } }
+  const log = { startPosition: 0, endPosition: 0, locate }
   let nowMs = 0
   const lags = new Lags(
     { monotonicMs: () => nowMs } as Clock,

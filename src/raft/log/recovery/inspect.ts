@@ -138,7 +138,6 @@ async function readAll(
       count(reportAt(reports, entry.position), entry)
     }
   }
-  log.listen(NO_LISTENER)
   while (nextIndex <= log.lastIndex) {
     const found = await log.verify(nextIndex, STEP_BYTES, visit)
     badUnits += found.repairedUnits
@@ -148,8 +147,6 @@ async function readAll(
   }
   return { badUnits, faults: log.faults.values() }
 }
-
-const NO_LISTENER = { written() {}, synced() {}, failed() {}, diskFull() {}, damaged() {} }
 
 function emptyReport(firstPosition: number): SegmentReport {
   return {

@@ -43,14 +43,10 @@ export async function wipe(segments: Segments, end: number, { ranges }: Leftover
   while (segments.list.length > 1 && segments.last().firstPosition >= end)
     await segments.retireLast()
   await segments.disk.syncDirectory(segments.directory)
-  const segment = segments.last()
-  const file = await segments.acquire(segment)
-  try {
+  await segments.using(segments.last(), async file => {
     for (const { at, length } of ranges.toReversed()) await file.write([Buffer.alloc(length)], at)
     if (ranges.length > 0) await file.datasync()
-  } finally {
-    segments.release(segment)
-  }
+  })
 }
 
 /**

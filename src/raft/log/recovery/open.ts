@@ -64,16 +64,13 @@ export async function openLog(options: LogOptions): Promise<RaftLog> {
     })
   }
   const segments = new Segments(options.disk, dataDirectory, options.segmentBytes)
-  const units = new IndexFile(
-    {
-      disk: options.disk,
-      clock: options.clock,
-      directory: indexDirectory,
-      unitsPerFile: options.unitsPerIndexFile ?? UNITS_PER_INDEX_FILE,
-      delayMs: options.indexDelayMs ?? 50
-    },
-    0
-  )
+  const units = new IndexFile({
+    disk: options.disk,
+    clock: options.clock,
+    directory: indexDirectory,
+    unitsPerFile: options.unitsPerIndexFile ?? UNITS_PER_INDEX_FILE,
+    delayMs: options.indexDelayMs ?? 50
+  })
   const opened: { close(): Promise<void> }[] = [hardState, units]
   try {
     const configurations = await ConfigurationFile.open(options.disk, options.directory)
@@ -251,12 +248,7 @@ async function loadSegments(segments: Segments, state: StoredState, fresh: boole
   for (let position = state.start.position; position < end; position += segmentBytes) {
     const segment = new Segment(position, joinPath(directory, fileName(position)))
     segments.list.push(segment)
-    const file = await segments.acquire(segment)
-    try {
-      segment.preparedBytes = await file.size()
-    } finally {
-      segments.release(segment)
-    }
+    segment.preparedBytes = await segments.using(segment, file => file.size())
     const header = await readHeader(segments, segment, 0)
     if (header !== null) segment.firstIndex = entryIndex(header)
     if (fresh && header !== null) {
@@ -335,12 +327,7 @@ async function rewrite(segments: Segments, from: number, end: number): Promise<v
 async function syncFrom(segments: Segments, first: Segment): Promise<void> {
   for (const segment of segments.list) {
     if (segment.firstPosition < first.firstPosition) continue
-    const file = await segments.acquire(segment)
-    try {
-      await file.datasync()
-    } finally {
-      segments.release(segment)
-    }
+    await segments.using(segment, file => file.datasync())
   }
 }
 

@@ -226,12 +226,7 @@ export class Scanner {
     if (entry === undefined || segment === null || entry.index <= watermark) return false
     if (entry.position !== this.end || entryPrevCrc(entry.bytes) !== this.#prevCrc) return false
     const at = entry.position - segment.firstPosition
-    const file = await segments.acquire(segment)
-    try {
-      await file.writeDurably([entry.bytes], at)
-    } finally {
-      segments.release(segment)
-    }
+    await segments.using(segment, file => file.writeDurably([entry.bytes], at))
     segment.preparedBytes = Math.max(segment.preparedBytes, at + entry.bytes.length)
     journaled.delete(entry.index)
     this.bytes.clear()

@@ -65,12 +65,8 @@ export class FileNames {
     if (segment.retired) return false
     if (segment.file === null)
       return !(await segments.disk.exists(segment.path)) && !segment.retired
-    const file = await segments.acquire(segment)
-    try {
-      return (await file.hasName?.()) === false && !segment.retired
-    } finally {
-      segments.release(segment)
-    }
+    const hasName = await segments.using(segment, async file => file.hasName?.())
+    return hasName === false && !segment.retired
   }
 
   /** Reads the segment's entries, so that missing ones are repaired like other damage. */

@@ -1,7 +1,6 @@
 import { type EntryLocation, isBlocking, type LogIndex } from '../../core/index.ts'
 import { decodeEntry, type Entry, entryHeaderCrc, isEntryValid, placeholderFor } from '../entry.ts'
 import { LogBytes } from '../recovery/logBytes.ts'
-import type { SnapshotAccess } from '../snapshots/shipping.ts'
 import type { Fault } from '../types.ts'
 import type { Repairer, RepairHost } from './repairer.ts'
 
@@ -19,7 +18,7 @@ export interface LostRange {
 
 interface Host extends RepairHost {
   readonly index: LogIndex
-  readonly shipping: SnapshotAccess
+  locate(index: number): Promise<EntryLocation>
   entryAt(index: number): Entry | null
   termAt(index: number): number | null
 }
@@ -144,7 +143,7 @@ export class LostEntries {
     let hasEnded = false
     for (let index = Math.max(firstIndex, log.firstIndex); index <= lastIndex; index++) {
       log.assertWritable()
-      const location = locationOfFault(log.faults.get(index)) ?? (await log.shipping.locate(index))
+      const location = locationOfFault(log.faults.get(index)) ?? (await log.locate(index))
       const bytes: Buffer | null = hasEnded
         ? null
         : await file.view(location.position, location.sizeBytes)

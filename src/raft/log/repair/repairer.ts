@@ -1,4 +1,4 @@
-import type { Clock, Logger } from '../../../platform/index.ts'
+import { type Clock, type Logger, Mutex, pause } from '../../../platform/index.ts'
 import type { EntryLocation, Faults } from '../../core/index.ts'
 import {
   decodeEntry,
@@ -39,7 +39,7 @@ export class Repairer {
   readonly #host: RepairHost
   readonly #clock: Clock
   readonly #logger: Logger
-  #last: Promise<unknown> = Promise.resolve()
+  readonly #writes = new Mutex()
 
   constructor(host: RepairHost, clock: Clock, logger: Logger) {
     this.#clock = clock
@@ -52,13 +52,11 @@ export class Repairer {
     if (index < this.#host.firstIndex) return Promise.resolve()
     if (!this.#host.faults.has(index))
       return Promise.reject(new RepairError(index, 'it is not damaged'))
-    const repair = this.#last.then(() => this.#repair(index, bytes))
-    this.#last = repair.catch(() => {})
-    return repair
+    return this.#writes.run(() => this.#repair(index, bytes))
   }
 
-  async idle(): Promise<void> {
-    await this.#last
+  idle(): Promise<void> {
+    return this.#writes.settled()
   }
 
   async #repair(index: number, bytes: Buffer): Promise<void> {
@@ -84,7 +82,7 @@ export class Repairer {
           index
         })
       isLogged = true
-      await new Promise<void>(resolve => this.#clock.after(RETRY_SHORTAGE_MS, resolve))
+      await pause(this.#clock, RETRY_SHORTAGE_MS)
     }
   }
 
@@ -107,7 +105,7 @@ export class Repairer {
 
   /** Overwrites consecutive applied entries of one segment, whether or not they are listed. */
   overwrite(entries: readonly Entry[]): Promise<void> {
-    const write = this.#last.then(async () => {
+    return this.#writes.run(async () => {
       this.#host.assertWritable()
       if (entries.length === 0 || entries[0]!.index < this.#host.firstIndex) return
       await this.#writeToSegment(entries)
@@ -119,8 +117,6 @@ export class Repairer {
         if (this.#host.faults.has(entry.index))
           this.#host.repaired(locationOf(entry), entryPrevCrc(entry.bytes))
     })
-    this.#last = write.catch(() => {})
-    return write
   }
 
   async #writeToSegment(entries: readonly Entry[]): Promise<void> {

@@ -20,13 +20,6 @@ export interface VerifyHost {
   readonly truncations: number
 }
 
-export interface VerifyRequest {
-  readonly fromIndex: number
-  readonly maxBytes: number
-  /** Called with all valid entries, in order. */
-  visit(entries: readonly Entry[]): void
-}
-
 /**
  * Reads written entries and their index units from the disk itself, bypassing the caches, and
  * reports damage as any reader does. Rewrites damaged units.
@@ -34,7 +27,9 @@ export interface VerifyRequest {
 export async function verifyRange(
   host: VerifyHost,
   reader: EntryReader,
-  { fromIndex, maxBytes, visit }: VerifyRequest
+  fromIndex: number,
+  maxBytes: number,
+  visit: (entries: readonly Entry[]) => void
 ): Promise<VerifiedRange> {
   let nextIndex = Math.max(fromIndex, host.firstIndex)
   let bytes = 0

@@ -103,16 +103,13 @@ export class LogCopy {
       await disk.remove(joinPath(directory, STATE_NAME))
     await disk.writeFileAtomic(joinPath(directory, MANIFEST_NAME), encodeManifest(manifest))
     await disk.syncDirectory(logDirectory)
-    const index = new IndexFile(
-      {
-        disk,
-        clock,
-        directory: joinPath(directory, 'index'),
-        unitsPerFile: unitsPerIndexFile,
-        delayMs: 0
-      },
-      0
-    )
+    const index = new IndexFile({
+      disk,
+      clock,
+      directory: joinPath(directory, 'index'),
+      unitsPerFile: unitsPerIndexFile,
+      delayMs: 0
+    })
     if (stateOnly)
       return new LogCopy(disk, directory, { ...manifest, segments: [] }, index, new Map())
     const verified = await readVerified(disk, directory)

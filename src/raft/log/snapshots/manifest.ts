@@ -144,7 +144,7 @@ export async function logPart(
   for (const [at, { firstPosition, firstIndex }] of infos.entries()) {
     const next = infos[at + 1]
     const lastIndex = next === undefined ? index : next.firstIndex - 1
-    const location = await log.shipping.locate(lastIndex)
+    const location = await log.locate(lastIndex)
     endPosition = location.position + location.sizeBytes
     const used = endPosition - firstPosition
     const bytes = next === undefined ? used : Math.min(segmentBytes, used + BLANK_HEADER_BYTES)

@@ -235,10 +235,13 @@ async function keepTail(options: SwitchOptions, manifest: Manifest, tail: OldTai
 
 function indexIn({ disk, clock, unitsPerIndexFile }: SwitchOptions, directory: string): IndexFile {
   const unitsPerFile = unitsPerIndexFile
-  return new IndexFile(
-    { disk, clock, directory: joinPath(directory, 'index'), unitsPerFile, delayMs: 0 },
-    0
-  )
+  return new IndexFile({
+    disk,
+    clock,
+    directory: joinPath(directory, 'index'),
+    unitsPerFile,
+    delayMs: 0
+  })
 }
 
 /** Moves the copy's files over the log's. Idempotent, even after an interruption. */

@@ -352,7 +352,7 @@ export class SnapshotSender {
     if (count <= 0) return null
     const bytes = isState
       ? await this.#readState(offer, range.offset, count)
-      : await this.#host.log.shipping.read(position + range.offset, count)
+      : await this.#host.log.readUnchecked(position + range.offset, count)
     // A receiver starts a segment again if its copy was damaged, which the original may be too.
     const isRepeated = range.offset === 0 && offer.pullers.get(peer)?.position === position
     if (segment !== undefined && (isRepeated || bytes?.length === 0))
