@@ -61,7 +61,7 @@ export class Appender implements ProposalSource {
   readonly #cursors: TopicCursors
   readonly #slab: Slab
   /** Maximum size of the messages and commands of one entry. */
-  readonly #appendBytesMax: number
+  readonly appendBytesMax: number
   /** The batch that is still being filled. */
   #open: MessageBatch | CommandBatch | null = null
   readonly #pending = new PendingBatches()
@@ -95,7 +95,7 @@ export class Appender implements ProposalSource {
     }
     this.#slab = new Slab(Math.min(BATCH_BYTES_TARGET, entryBytesMax), host.blocks)
     const capacityBytes = entryBytesMax - ENTRY_HEADER_BYTES - TRAILER_LENGTH_BYTES
-    this.#appendBytesMax = Math.min(APPEND_BYTES_MAX, capacityBytes)
+    this.appendBytesMax = Math.min(APPEND_BYTES_MAX, capacityBytes)
     this.#cursors = new TopicCursors(host.clock)
     this.#linger = new Linger(host.clock, () => host.wake())
     this.#timer = host.clock.every(TIMEOUT_CHECK_MS, () => this.#checkTimeouts())
@@ -107,10 +107,6 @@ export class Appender implements ProposalSource {
 
   get hasProposedEpoch(): boolean {
     return this.#proposed !== null
-  }
-
-  get appendBytesMax(): number {
-    return this.#appendBytesMax
   }
 
   get pendingSends(): number {
@@ -266,7 +262,7 @@ export class Appender implements ProposalSource {
     for (const each of before) bytes += each.length
     if (this.#stopped) return 'stopped'
     if (!this.#ready) return 'notLeader'
-    if (bytes > this.#appendBytesMax) return 'tooLarge'
+    if (bytes > this.appendBytesMax) return 'tooLarge'
     if (this.isFullOfCommands || this.#host.gate.rejects) return 'busy'
     if (this.#host.events.meter?.admits(payer, bytes) === false) return 'busy'
     let batch = this.#open
@@ -441,7 +437,7 @@ export class Appender implements ProposalSource {
   #validationRejection(bytes: number, freesSpace = false): AppendRejection | null {
     if (this.#stopped) return 'stopped'
     if (!this.#ready) return 'notLeader'
-    if (bytes > this.#appendBytesMax) return 'tooLarge'
+    if (bytes > this.appendBytesMax) return 'tooLarge'
     if (this.#pendingSends >= PENDING_SENDS_MAX || this.#host.gate.rejects) return 'busy'
     if (this.#pendingBytes + bytes > this.#host.pendingBytesMax) return 'busy'
     return this.#host.validationRejection(freesSpace)

@@ -83,9 +83,16 @@ abstract class PendingEntry {
   bytesHeld = 0
   commandWaiters: (CommandWaiter | null)[] = []
   #chargedBytes = 0
+  /** The entry's bytes; null while the batch is open. */
+  protected closed: Buffer | null = null
 
   /** Size of the entry without its header and messages. */
   protected abstract get commandBytes(): number
+
+  get bytes(): Buffer {
+    if (this.closed === null) throw new Error('the batch is still open')
+    return this.closed
+  }
 
   /** Returns by how much the entry has grown since the last call, apart from its messages. */
   takeUncharged(): number {
@@ -106,7 +113,7 @@ abstract class PendingEntry {
     for (let i = 0; i < waiters.length; i++) waiters[i]?.applied(results[i]!)
   }
 
-  protected failCommands(reason: AppendFailure): void {
+  failed(reason: AppendFailure): void {
     const waiters = this.commandWaiters
     this.commandWaiters = []
     for (const waiter of waiters) waiter?.failed(reason)
@@ -114,7 +121,6 @@ abstract class PendingEntry {
 
   /** Notifies the waiters. If one throws, call it again: it continues with the next. */
   abstract stored(): void
-  abstract failed(reason: AppendFailure): void
 }
 
 export class MessageBatch extends PendingEntry implements Proposal {
@@ -136,7 +142,6 @@ export class MessageBatch extends PendingEntry implements Proposal {
   #batchesNotified = 0
   #trailer: Buffer[] = []
   #trailerBytes = 0
-  #closed: Buffer | null = null
   /** The messages come from another log, with their store times. */
   #isCopied = false
   readonly #sendIds: (SendId & SendPosition)[] = []
@@ -215,7 +220,7 @@ export class MessageBatch extends PendingEntry implements Proposal {
 
   /** Writes the trailer, for which `hasCapacity` has left space. Nothing may follow. */
   close(slab: Slab): void {
-    if (this.#closed !== null) return
+    if (this.closed !== null) return
     if (this.#sendIds.length > 0) this.#trailer.push(encodeSendIds(this.#sendIds))
     if (this.#trailer.length > 0) {
       for (const command of this.#trailer) {
@@ -228,12 +233,7 @@ export class MessageBatch extends PendingEntry implements Proposal {
       this.flags |= FLAG_COMMANDS_TRAILER
       this.#trailer = []
     }
-    this.#closed = this.#slab.subarray(this.#start, this.#end)
-  }
-
-  get bytes(): Buffer {
-    if (this.#closed === null) throw new Error('the batch is still open')
-    return this.#closed
+    this.closed = this.#slab.subarray(this.#start, this.#end)
   }
 
   seal(bodyPosition: number, timeMs: number): void {
@@ -303,7 +303,7 @@ export class MessageBatch extends PendingEntry implements Proposal {
     }
     if (reason === 'timeout') this.#keepLate()
     else this.#clearWaiters()
-    this.failCommands(reason)
+    super.failed(reason)
   }
 
   #keepLate(): void {
@@ -348,7 +348,6 @@ export class CommandBatch extends PendingEntry implements Proposal {
   count = 0
   readonly #parts: Buffer[] = []
   #bodyBytes = 0
-  #closed: Buffer | null = null
 
   protected override get commandBytes(): number {
     return this.#bodyBytes
@@ -366,7 +365,7 @@ export class CommandBatch extends PendingEntry implements Proposal {
   }
 
   close(): void {
-    if (this.#closed !== null) return
+    if (this.closed !== null) return
     const bytes = Buffer.allocUnsafeSlow(ENTRY_HEADER_BYTES + this.#bodyBytes)
     let at = ENTRY_HEADER_BYTES
     for (const part of this.#parts) {
@@ -374,20 +373,11 @@ export class CommandBatch extends PendingEntry implements Proposal {
       at += part.length
     }
     this.#parts.length = 0
-    this.#closed = bytes
-  }
-
-  get bytes(): Buffer {
-    if (this.#closed === null) throw new Error('the batch is still open')
-    return this.#closed
+    this.closed = bytes
   }
 
   /** Commands do not contain their position. */
   seal(): void {}
 
   override stored(): void {}
-
-  override failed(reason: AppendFailure): void {
-    this.failCommands(reason)
-  }
 }

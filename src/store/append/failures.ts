@@ -25,12 +25,8 @@ export function failureOf(reason: string, leaderId: string | null): Error {
 export class StoreError extends Error {
   override readonly name = 'StoreError'
   readonly reason: 'busy' | 'timeout' | 'stopped' | 'tooLarge'
-  constructor(
-    reason: 'busy' | 'timeout' | 'stopped' | 'tooLarge',
-    message: string,
-    options?: ErrorOptions
-  ) {
-    super(message, options)
+  constructor(reason: StoreError['reason'], message: string) {
+    super(message)
     this.reason = reason
   }
 }

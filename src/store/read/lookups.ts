@@ -479,11 +479,12 @@ export class Lookups {
       beginTimestamp: 0,
       endTimestamp: Number.MAX_SAFE_INTEGER
     }
-    return await this.#candidates(selection).search(index, max, from, this.endPosition)
-  }
-
-  #candidates(selection: KeySelection): KeyCandidates {
-    return new KeyCandidates(selection, this.#topics)
+    return await new KeyCandidates(selection, this.#topics).search(
+      index,
+      max,
+      from,
+      this.endPosition
+    )
   }
 
   readonly #topics = (): Iterable<string> => this.#host.tables.topics.keys()
@@ -505,7 +506,7 @@ export class Lookups {
     const { index, whole, tables } = this.#host
     if (index === null)
       return { messages: [], unreadable: 0, lastUpdateTimestamp: 0, lastUpdatePhysicalOffset: 0 }
-    const candidates = this.#candidates(query)
+    const candidates = new KeyCandidates(query, this.#topics)
     const includeTiered = query.includeTiered === true && !tables.compacted.has(query.topic)
     const localPosition = includeTiered ? 0 : this.#host.log().startPosition
     const fromPosition = Math.max(localPosition, this.#startOf(query.topic))

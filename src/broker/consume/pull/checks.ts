@@ -38,10 +38,7 @@ const EXPRESSIONS_MAX = 1_000
 const KEPT_EXPRESSION_CHARACTERS_MAX = 1_024
 
 /** A subscription as reported by the consumer itself. */
-interface OwnSubscription {
-  readonly subscription: string | null
-  readonly expressionType: string
-}
+type OwnSubscription = Pick<Pull, 'subscription' | 'expressionType'>
 
 /**
  * Checks a pull before the read, in the order of RocketMQ's `PullMessageProcessor`. A pull that

@@ -10,10 +10,8 @@ export function pullCode(status: PullStatus, offset: number): number {
     case PullStatus.MESSAGE_WAS_REMOVING:
     case PullStatus.NO_MEMORY:
       return ResponseCode.PULL_RETRY_IMMEDIATELY
-    case PullStatus.NO_MATCHED_LOGIC_QUEUE:
     case PullStatus.NO_MESSAGE_IN_QUEUE:
       return offset === 0 ? ResponseCode.PULL_NOT_FOUND : ResponseCode.PULL_OFFSET_MOVED
-    case PullStatus.OFFSET_FOUND_NULL:
     case PullStatus.OFFSET_OVERFLOW_ONE:
       return ResponseCode.PULL_NOT_FOUND
     case PullStatus.OFFSET_OVERFLOW_BADLY:

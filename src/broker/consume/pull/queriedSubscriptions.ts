@@ -64,17 +64,13 @@ export class QueriedSubscriptions {
     try {
       const info = await queryRunningInfo(pull.connection, pull.group, RESPONSE_TIMEOUT_MS)
       const subscription = info?.subscriptionSet.find(({ topic }) => topic === pull.topic)
-      if (subscription !== undefined) this.#keep(key, subscription)
+      if (subscription !== undefined && subscription.subString.length <= EXPRESSION_CHARACTERS_MAX)
+        this.#cache.set(key, subscription)
     } catch {
       // Without a response the pull is rejected, which RocketMQ does immediately.
     } finally {
       this.#queries.delete(key)
     }
-  }
-
-  #keep(key: string, subscription: SubscriptionData): void {
-    if (subscription.subString.length > EXPRESSION_CHARACTERS_MAX) return
-    this.#cache.set(key, subscription)
   }
 }
 

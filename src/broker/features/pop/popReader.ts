@@ -63,14 +63,11 @@ interface QueueRead {
 /** Read results after which a group's offset advances although nothing is delivered. */
 const skippingStatuses: readonly PullStatus[] = [
   PullStatus.NO_MATCHED_MESSAGE,
-  PullStatus.OFFSET_FOUND_NULL,
-  PullStatus.MESSAGE_WAS_REMOVING,
-  PullStatus.NO_MATCHED_LOGIC_QUEUE
+  PullStatus.MESSAGE_WAS_REMOVING
 ]
 const wrongOffset: readonly PullStatus[] = [
   PullStatus.OFFSET_TOO_SMALL,
-  PullStatus.OFFSET_OVERFLOW_BADLY,
-  PullStatus.OFFSET_FOUND_NULL
+  PullStatus.OFFSET_OVERFLOW_BADLY
 ]
 
 /**
