@@ -1,5 +1,9 @@
 /** Status of a node and its group, as its broker, tools and metrics see it. */
 
+import type { Membership, RoleName } from './core/index.ts'
+
+export type { Membership, MembershipChange } from './core/index.ts'
+
 /** A snapshot that is being sent or received. */
 export interface SnapshotProgress {
   readonly direction: 'sending' | 'receiving'
@@ -22,14 +26,6 @@ export interface CatchUpStatus {
   /** Why its last snapshot failed, if the lag does not shrink; otherwise null. */
   readonly problem: string | null
 }
-
-export type RaftRole = 'leader' | 'follower' | 'candidate' | 'preCandidate' | 'stopped'
-
-/**
- * This node's membership in its group. `waiting`: it belongs to none yet. `removed`: it no longer
- * does, and serves no clients.
- */
-export type Membership = 'voter' | 'learner' | 'waiting' | 'removed'
 
 /**
  * A member of the current configuration. Listed twice while a wiped node rejoins: old disk and new
@@ -88,19 +84,6 @@ export interface MemberStatus {
    */
   readonly problem: string | null
 }
-
-/**
- * A change of the group's members. null for `raftAddress` and `priority` leaves them unchanged, or
- * uses what a new node advertises.
- */
-export type MembershipChange =
-  | {
-      readonly op: 'add' | 'update'
-      readonly id: string
-      readonly raftAddress: string | null
-      readonly priority: number | null
-    }
-  | { readonly op: 'remove'; readonly id: string }
 
 /** `refusal` is null if the change was made. `text` is a sentence for the operator. */
 export interface ChangeResult {
@@ -212,7 +195,7 @@ export interface RaftStatus {
   readonly logId: string
   readonly selfId: string
   readonly term: number
-  readonly role: RaftRole
+  readonly role: RoleName
   /**
    * Whether this node is the leader and accepts proposals: an entry of its own is committed and
    * applied (R-E9).

@@ -378,26 +378,13 @@ export class RaftState {
 
   /** Requests a save of the current hard state, at most one per step. Returns its number. */
   saveHardState(): number {
-    const content = {
-      term: this.term,
-      vote: this.vote,
-      founders: this.founders,
-      clusterId: this.clusterId
-    }
+    const { term, vote, founders, clusterId } = this
     const last = this.#saveOfThisStep
-    if (last !== null) {
-      const { seq } = last
-      this.effects[this.effects.indexOf(last)] = this.#saveOfThisStep = {
-        kind: 'saveHardState',
-        seq,
-        ...content
-      }
-      return seq
-    }
-    this.#hardStateSeq++
-    this.#saveOfThisStep = { kind: 'saveHardState', seq: this.#hardStateSeq, ...content }
-    this.emit(this.#saveOfThisStep)
-    return this.#hardStateSeq
+    const seq = last?.seq ?? ++this.#hardStateSeq
+    this.#saveOfThisStep = { kind: 'saveHardState', seq, term, vote, founders, clusterId }
+    if (last === null) this.emit(this.#saveOfThisStep)
+    else this.effects[this.effects.indexOf(last)] = this.#saveOfThisStep
+    return seq
   }
 
   /** Clears the list of effects for the next event. */

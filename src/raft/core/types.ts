@@ -215,7 +215,7 @@ export type MembershipRejection =
 
 /**
  * This node's membership in its group. `waiting`: it belongs to none yet. `removed`: it no longer
- * does.
+ * does, and serves no clients.
  */
 export type Membership = 'voter' | 'learner' | 'waiting' | 'removed'
 
@@ -358,6 +358,7 @@ export type Effect =
       readonly kind: 'serveRepair'
       readonly to: NodeId
       readonly index: number
+      /** -1 if the requester does not know it. */
       readonly headerCrc: number
       readonly asLeader: boolean
       readonly term: number

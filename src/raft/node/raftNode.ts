@@ -281,11 +281,7 @@ export class Node implements RaftNode {
       const { id, op } = change
       this.#options.logger.info(`An operator requests to ${op} ${id}`, { ...change })
       this.#driver.flushProposals()
-      this.#driver.deliver({
-        kind: 'changeMembership',
-        requestId,
-        change: change.op === 'remove' ? change : { ...change, op: change.op }
-      })
+      this.#driver.deliver({ kind: 'changeMembership', requestId, change })
     })
   }
 

@@ -19,11 +19,8 @@ export function peerStatuses(driver: Driver, options: RaftOptions): PeerStatus[]
       trimTo: leading.get(id)?.trimTo ?? 0,
       voter: core.configuration?.members.some(m => m.id === id && m.role === 'voter') ?? true,
       paused: leading.get(id)?.result === AppendResult.diskFull,
-      diskBytes: handshakes.diskBytesOf(id),
-      stateBytes: handshakes.stateBytesOf(id),
-      settings: handshakes.settingsOf(id),
       brokerAddress: handshakes.addressOf(id),
-      capabilities: handshakes.capabilitiesOf(id)
+      ...handshakes.announcedBy(id)
     }))
 }
 

@@ -479,12 +479,8 @@ export class Lookups {
       beginTimestamp: 0,
       endTimestamp: Number.MAX_SAFE_INTEGER
     }
-    return await new KeyCandidates(selection, this.#topics).search(
-      index,
-      max,
-      from,
-      this.endPosition
-    )
+    const candidates = new KeyCandidates(selection, this.#topics)
+    return await candidates.search(index, max, from, this.endPosition)
   }
 
   readonly #topics = (): Iterable<string> => this.#host.tables.topics.keys()

@@ -22,7 +22,8 @@ export interface VerifyHost {
 
 /**
  * Reads written entries and their index units from the disk itself, bypassing the caches, and
- * reports damage as any reader does. Rewrites damaged units.
+ * reports damage as any reader does. Rewrites damaged units. Calls `visit` with all valid entries,
+ * in order.
  */
 export async function verifyRange(
   host: VerifyHost,

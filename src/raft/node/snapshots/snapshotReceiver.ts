@@ -108,6 +108,7 @@ export class SnapshotReceiver {
     return [{ direction: 'receiving', peerId: source, snapshotId, index, doneBytes, totalBytes }]
   }
 
+  /** The member whose snapshot is being copied, by its configuration; null if there is none. */
   get sourceMember(): Member | null {
     if (this.#current === null) return null
     const { source, manifest } = this.#current
@@ -119,7 +120,7 @@ export class SnapshotReceiver {
     return this.#current?.manifest ?? null
   }
 
-  /** Whether that copy consists of the state only. */
+  /** Whether that copy consists of the state only (R-S3). */
   get isStateOnly(): boolean {
     return this.#current?.plan === 'state'
   }

@@ -7,7 +7,7 @@ import {
   RejectCode
 } from '../../core/index.ts'
 import type { RaftLog } from '../../log/index.ts'
-import type { RaftOptions } from '../../types.ts'
+import type { RaftOptions, RaftStatus } from '../../types.ts'
 import {
   Capability,
   type HandshakeRejection,
@@ -28,6 +28,12 @@ const FOREIGN_NODES_MAX = 16
 const ACKNOWLEDGED_MAX = 32
 
 type Addresses = Pick<Hello, 'brokerAddress' | 'internalAddress'>
+type Announced = Pick<
+  RaftStatus['peers'][0],
+  'diskBytes' | 'stateBytes' | 'settings' | 'capabilities'
+>
+
+const UNANNOUNCED: Announced = { diskBytes: 0, stateBytes: 0, settings: '', capabilities: null }
 
 /** Composes this node's Hello, and validates those of others. */
 export class Handshakes {
@@ -38,10 +44,7 @@ export class Handshakes {
   readonly #submitHello: (event: Event) => HandshakeRejection | null
   readonly #addressChanged: (peerId: string) => void
   readonly #brokerAddresses = new Map<string, string>()
-  readonly #capabilities = new Map<string, number>()
-  readonly #stateLimits = new Map<string, number>()
-  readonly #disks = new Map<string, number>()
-  readonly #settings = new Map<string, string>()
+  readonly #announced = new Map<string, Announced>()
   /** Monotonic time of the last Hello of nodes with another log, by their address for clients. */
   readonly #foreignNodes = new Map<string, number>()
   /** By uid. */
@@ -83,19 +86,9 @@ export class Handshakes {
     this.#addressChanged(id)
   }
 
-  /** Returns the bits of `Capability` that a member's version has; null before its Hello. */
-  capabilitiesOf(id: string): number | null {
-    return this.#capabilities.get(id) ?? null
-  }
-
-  /** Returns the size of a member's disk in bytes; 0 if it has not reported one. */
-  diskBytesOf(id: string): number {
-    return this.#disks.get(id) ?? 0
-  }
-
-  /** Returns `RaftOptions.settings` of a member, by its latest pong; '' if it has reported none. */
-  settingsOf(id: string): string {
-    return this.#settings.get(id) ?? ''
+  /** Returns what a member has reported with its latest Hello and pong. */
+  announcedBy(id: string): Announced {
+    return this.#announced.get(id) ?? UNANNOUNCED
   }
 
   /** Returns what this node reports with each pong. */
@@ -111,13 +104,8 @@ export class Handshakes {
 
   recordReport(id: string, { diskBytes, settings, ...addresses }: PeerReport): void {
     if (addresses.brokerAddress !== '') this.#recordAddresses(id, addresses)
-    if (diskBytes > 0) this.#disks.set(id, diskBytes)
-    this.#settings.set(id, settings)
-  }
-
-  /** Returns a member's memory for tables in bytes; 0 if it has not reported any. */
-  stateBytesOf(id: string): number {
-    return this.#stateLimits.get(id) ?? 0
+    const known = this.announcedBy(id)
+    this.#announced.set(id, { ...known, diskBytes: diskBytes || known.diskBytes, settings })
   }
 
   /** See `RaftStatus.strangers`. */
@@ -215,10 +203,10 @@ export class Handshakes {
       if (uid === this.#core.hello().nodeUid)
         this.#submitHello({ kind: 'acknowledgedBefore', index: Number(index), term: Number(term) })
     }
-    this.#capabilities.set(hello.nodeId, hello.capabilities)
-    this.#stateLimits.set(hello.nodeId, hello.stateBytes)
-    this.#disks.set(hello.nodeId, hello.diskBytes)
-    this.#recordAddresses(hello.nodeId, hello)
+    const { nodeId, capabilities, stateBytes, diskBytes } = hello
+    const { settings } = this.announcedBy(nodeId)
+    this.#announced.set(nodeId, { diskBytes, stateBytes, settings, capabilities })
+    this.#recordAddresses(nodeId, hello)
   }
 }
 
