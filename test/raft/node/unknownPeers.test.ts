@@ -143,7 +143,8 @@ t.test('peers that may connect to a node', async t => {
       [{ nodeId: other, clusterId: 'beef' }, null, /group beef/],
       [{ nodeId: 'n9' }, null, /n9 is not a member/],
       [{ nodeId: node.id }, null, /not the node that was expected/],
-      [{ nodeId: other, nodeUid: 'beef' }, null, /another node runs as/]
+      // As the younger process, it would be rejected before the core sees its uid.
+      [{ nodeId: other, nodeUid: 'beef', aliveMs: 3_600_000 }, null, /another node runs as/]
     ]
     for (const [fields, code, remark] of cases) {
       const outsider = knock(t, cluster, node)
