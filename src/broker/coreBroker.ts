@@ -138,15 +138,8 @@ export abstract class CoreBroker implements ClusterContext, ConsumeContext {
       },
       memory
     )
-    this.topics = new TopicService(this, {
-      owners: () => this.quotas.storage,
-      audited: (topic, create) => this.audit.autoCreate('topics', topic, create),
-      register: topic => this.registration.topicsChanged([topic])
-    })
-    this.groups = new GroupService(this, {
-      audited: (group, create) => this.audit.autoCreate('groups', group, create),
-      hasClients: group => this.hasClients(group)
-    })
+    this.topics = new TopicService(this, topic => this.registration.topicsChanged([topic]))
+    this.groups = new GroupService(this, group => this.hasClients(group))
     this.forbidden = new ForbiddenReads(store)
     this.offsets = new OffsetService(
       this,

@@ -25,7 +25,7 @@ import { isDefault, newGroup, UnusedGroups } from './unusedGroups.ts'
 
 type Needs = Pick<
   CoreContext,
-  'platform' | 'store' | 'term' | 'config' | 'logger' | 'limits' | 'consumeHooks'
+  'platform' | 'store' | 'term' | 'config' | 'logger' | 'limits' | 'consumeHooks' | 'audit'
 >
 
 /** Pause after a search that found no unused group, ms. */
@@ -43,7 +43,6 @@ export class GroupService {
   readonly #broker: Needs
   readonly #store: Store
   readonly #unused: UnusedGroups
-  readonly #audited: (group: string, create: () => Promise<unknown>) => Promise<unknown>
   /** Removal of unused groups in progress. */
   #clearing: Promise<void> | null = null
   /** Monotonic time of the next search for unused groups, ms. */
@@ -61,14 +60,7 @@ export class GroupService {
   /**
    * `hasClients` returns whether a member is connected, or a request of the group is being handled.
    */
-  constructor(
-    broker: Needs,
-    o: {
-      hasClients: (group: string) => boolean
-      /** Runs each creation by `ensure`, and records it. */
-      audited: (group: string, create: () => Promise<unknown>) => Promise<unknown>
-    }
-  ) {
+  constructor(broker: Needs, hasClients: (group: string) => boolean) {
     this.preSubscriber = new PreSubscriber(broker.store, broker.limits)
     this.memory = new GroupMemory(broker)
     this.#limit = broker.limits.add({
@@ -79,8 +71,7 @@ export class GroupService {
     })
     this.#broker = broker
     this.#store = broker.store
-    this.#audited = o.audited
-    const isNeeded = (group: string): boolean => o.hasClients(group) || !this.mayBeCreated(group)
+    const isNeeded = (group: string): boolean => hasClients(group) || !this.mayBeCreated(group)
     this.#unused = new UnusedGroups(broker.store, broker.consumeHooks, isNeeded)
   }
 
@@ -273,7 +264,7 @@ export class GroupService {
     try {
       const group = newGroup(name)
       const put = () => term.execute({ type: 'putGroup', group, ifAbsent: true }, { group: name })
-      await this.withCapacity(name, () => this.#audited(name, put))
+      await this.withCapacity(name, () => this.#broker.audit.autoCreate('groups', name, put))
       this.#limitReached.reset()
       this.#broker.logger.info('Subscription group created', { group: name })
       return this.find(name) ?? newGroup(name)

@@ -20,10 +20,12 @@ import {
 import type { CoreContext } from '../../core/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { type FairLimit, hostOf, OWNER_FACTOR, STATE_FULL } from '../../core/limits/index.ts'
-import type { Ownership } from '../../core/metering.ts'
 import { TopicCreators } from './topicCreators.ts'
 
-type Needs = Pick<CoreContext, 'store' | 'term' | 'config' | 'logger' | 'limits'>
+type Needs = Pick<
+  CoreContext,
+  'store' | 'term' | 'config' | 'logger' | 'limits' | 'quotas' | 'audit'
+>
 
 const BENCHMARK_QUEUES = 1_024
 const CLUSTER_QUEUES = 16
@@ -32,8 +34,6 @@ const CLUSTER_QUEUES = 16
  * may have an offset in every queue, so one request could otherwise cost millions of them.
  */
 export const TOPIC_QUEUES_MAX = 4_096
-
-type TopicOwners = Pick<Ownership, 'ownerOfTopic' | 'groupTopicsWith'>
 
 /**
  * A limit of this broker forbids another topic or group. The response is SYSTEM_ERROR with this
@@ -103,30 +103,17 @@ export class TopicService {
   readonly #broker: Needs
   readonly #store: Store
   readonly #register: (topic: string) => Promise<void>
-  readonly #owners: () => TopicOwners | null
-  readonly #audited: (topic: string, create: () => Promise<unknown>) => Promise<unknown>
   /** Creations in progress, so that a thousand senders to a new topic share one command. */
   readonly #creating = new Map<string, Promise<TopicSettings>>()
   readonly #creators: TopicCreators
   readonly #limit: FairLimit
   readonly #memory: FairLimit
 
-  constructor(
-    broker: Needs,
-    o: {
-      /** Returns null without access control. */
-      owners: () => TopicOwners | null
-      /** Runs each creation by `ensure`, and records it. */
-      audited: (topic: string, create: () => Promise<unknown>) => Promise<unknown>
-      /** Resolves when the name servers know the topic or cannot be reached. */
-      register: (topic: string) => Promise<void>
-    }
-  ) {
+  /** `register` resolves when the name servers know the topic or cannot be reached. */
+  constructor(broker: Needs, register: (topic: string) => Promise<void>) {
     this.#broker = broker
     this.#store = broker.store
-    this.#register = o.register
-    this.#owners = o.owners
-    this.#audited = o.audited
+    this.#register = register
     this.#creators = new TopicCreators(broker.store)
     this.#memory = broker.limits.add({
       name: 'memory of topics',
@@ -193,7 +180,8 @@ export class TopicService {
           `topic[${name}] was not created: its name has ${bytes} bytes, use up to ${TOPIC_NAME_BYTES_MAX}`
         )
       )
-    const owner = client === null ? null : (this.#owners()?.ownerOfTopic(name) ?? hostOf(client))
+    const owner =
+      client === null ? null : (this.#broker.quotas.storage?.ownerOfTopic(name) ?? hostOf(client))
     const problem = this.#problem(name, owner) ?? this.#memoryProblem(settings, owner)
     if (problem !== null)
       return Promise.reject(new LimitReachedError(`topic[${name}] was not created: ${problem}`))
@@ -215,7 +203,7 @@ export class TopicService {
     const { groupTopics } = this.#store.tables
     if (!isGroupTopic(name) || 2 * groupTopics < max) return null
     // As in `FairLimit`, no account may use more than remains free.
-    if (groupTopics + (this.#owners()?.groupTopicsWith(name) ?? 0) < max) return null
+    if (groupTopics + (this.#broker.quotas.storage?.groupTopicsWith(name) ?? 0) < max) return null
     return `${groupTopics} retry and dead-letter topics exist: raise maxGroups (${maxGroups})`
   }
 
@@ -257,7 +245,7 @@ export class TopicService {
           isForClient && this.placements !== null
             ? await this.placements.admit(term, settings)
             : settings
-        await this.#audited(name, () =>
+        await this.#broker.audit.autoCreate('topics', name, () =>
           term.execute({ type: 'putTopic', topic, ifAbsent: true }, { topic: name })
         )
       })
