@@ -161,13 +161,7 @@ export abstract class CoreBroker implements ClusterContext, ConsumeContext {
     this.consumers = clients.consumers
     this.#clientTracking = clients.feature
     this.#fail = parts.fail
-    this.registration = new Registration({
-      ...parts,
-      term: () => this.term,
-      clock: platform.clock,
-      brokerId: () => this.brokerId(),
-      isMember: () => this.member.isRoutable()
-    })
+    this.registration = new Registration(this)
     this.member = new Member(this, store)
   }
 
@@ -219,14 +213,6 @@ export abstract class CoreBroker implements ClusterContext, ConsumeContext {
 
   get term(): LeaderTerm {
     return this.member.term
-  }
-
-  brokerId(): number {
-    return this.member.brokerId()
-  }
-
-  role(): ReturnType<Member['role']> {
-    return this.member.role()
   }
 
   knowsConsumers(): boolean {

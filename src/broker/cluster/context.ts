@@ -16,12 +16,12 @@ export interface ClusterContext extends MetadataContext {
     readonly hold: RunLocally
     readonly run: RunLocally
     isRoutable(): boolean
+    /** Returns 0 while this node leads and accepts writes, else the number in dLegerSelfId + 1. */
+    brokerId(): number
+    /**
+     * Returns the role for GET_BROKER_CONFIG (26): a group's leader is SYNC_MASTER, its followers
+     * are SLAVE.
+     */
+    role(): 'ASYNC_MASTER' | 'SYNC_MASTER' | 'SLAVE'
   }
-  /** Returns 0 while this node leads and accepts writes, else the number in dLegerSelfId + 1. */
-  brokerId(): number
-  /**
-   * Returns the role for GET_BROKER_CONFIG (26): a group's leader is SYNC_MASTER, its followers are
-   * SLAVE.
-   */
-  role(): 'ASYNC_MASTER' | 'SYNC_MASTER' | 'SLAVE'
 }

@@ -19,11 +19,11 @@ t.test('a follower does what it may and forwards what only the leader may do', a
   const client = new TestClient(t, follower.address)
 
   t.test('ids and roles', async t => {
-    t.equal(leader.brokerId(), 0)
-    t.equal(leader.role(), 'SYNC_MASTER')
+    t.equal(leader.member.brokerId(), 0)
+    t.equal(leader.member.role(), 'SYNC_MASTER')
     const at = group.brokers.indexOf(follower)
-    t.equal(follower.brokerId(), at + 1)
-    t.equal(follower.role(), 'SLAVE')
+    t.equal(follower.member.brokerId(), at + 1)
+    t.equal(follower.member.role(), 'SLAVE')
   })
 
   t.test('sends are stored by the leader, under the address of the client', async t => {

@@ -159,7 +159,7 @@ const tableOf = ({ body, version }: RemotingCommand) =>
 
 t.test('a new topic is registered without the others', async t => {
   const broker = await startBroker(t)
-  const { store, config, address } = broker
+  const { store } = broker
   await until(() => store.ready)
   for (const name of ['Old', 'New', 'Newer'])
     await store.execute({ type: 'putTopic', topic: newTopic(name, 4) })
@@ -178,13 +178,7 @@ t.test('a new topic is registered without the others', async t => {
       clock: platform.clock,
       logger: silentLogger,
       client: { invoke } as unknown as RemotingClient,
-      requests: new RegistrationRequests({
-        store,
-        term: () => broker.term,
-        config,
-        address,
-        brokerId: () => 0
-      }),
+      requests: new RegistrationRequests(broker),
       timeoutMs: () => 1_000,
       isMember: () => true,
       onResponse: () => {},
@@ -224,13 +218,11 @@ t.test('a new topic is registered without the others', async t => {
 
 t.test('a follower registers itself, and no topics', async t => {
   const broker = await startBroker(t)
-  const { store, config, address } = broker
+  const { address } = broker
   const requests = new RegistrationRequests({
-    store,
-    term: () => broker.term,
-    config,
-    address,
-    brokerId: () => 2
+    ...broker,
+    term: broker.term,
+    member: { brokerId: () => 2 }
   })
   const { command } = requests.table()
   t.match(command.extFields, { brokerId: '2', brokerAddr: address })

@@ -25,8 +25,8 @@ export const settingsAdminHandlers: Handlers<MemberContext> = {
     const { counter, timestampMs } = broker.config.version
     const version = JSON.stringify({ counter, stateVersion: 0, timestamp: timestampMs })
     const lines = broker.config.lines({
-      brokerRole: broker.role(),
-      brokerId: String(broker.brokerId())
+      brokerRole: broker.member.role(),
+      brokerId: String(broker.member.brokerId())
     })
     return responseTo(request, { version }, Buffer.from(lines))
   },

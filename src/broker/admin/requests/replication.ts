@@ -95,7 +95,7 @@ export const replicationAdminHandlers: Handlers<MemberContext> = {
       {
         clusterName,
         brokerName,
-        brokerId: broker.brokerId(),
+        brokerId: broker.member.brokerId(),
         epochList: terms.map(({ term, position }, at) => ({
           epoch: term,
           startOffset: position,

@@ -1,7 +1,7 @@
-import { type Clock, type Logger, reasonOf, type Timer } from '../../../platform/index.ts'
+import { reasonOf, type Timer } from '../../../platform/index.ts'
 import { KVTable, RequestCode } from '../../../protocol/index.ts'
-import type { RemotingClient } from '../../../remoting/index.ts'
 import { CLUSTER } from '../../../store/index.ts'
+import type { CoreContext } from '../../core/context.ts'
 import { type NameServerHost, NameServerLink } from './nameServerLink.ts'
 import { nameConflictText } from './ownName.ts'
 import { RegistrationRequests, type RequestsHost } from './requests.ts'
@@ -23,12 +23,8 @@ const CHECK_INTERVAL_MS = 1_000
 const REREGISTER_MS = 2_000
 const LOST_MS = 5_000
 
-interface RegistrationHost extends Omit<RequestsHost, 'uptimeMs'> {
-  readonly clock: Clock
-  readonly logger: Logger
-  readonly client: RemotingClient
-  /** Whether this node is a voter of its group. Others are in no route. */
-  isMember(): boolean
+interface RegistrationHost extends RequestsHost, Pick<CoreContext, 'logger' | 'client'> {
+  readonly member: RequestsHost['member'] & { isRoutable(): boolean }
 }
 
 /**
@@ -65,12 +61,11 @@ export class Registration {
 
   constructor(o: RegistrationHost) {
     this.#broker = o
-    this.#isMember = () => this.#rejectedFor === null && !this.requests.cedes && o.isMember()
-    const startedMs = o.clock.monotonicMs()
-    const uptimeMs = (): number => Math.floor(o.clock.monotonicMs() - startedMs)
-    this.requests = new RegistrationRequests({ ...o, uptimeMs })
+    this.#isMember = () =>
+      this.#rejectedFor === null && !this.requests.cedes && o.member.isRoutable()
+    this.requests = new RegistrationRequests(o)
     this.#host = {
-      clock: o.clock,
+      clock: o.platform.clock,
       logger: o.logger,
       client: o.client,
       requests: this.requests,
@@ -99,9 +94,9 @@ export class Registration {
 
   start(): void {
     this.#running = true
-    const { clock, config } = this.#broker
-    this.#timer = clock.every(config.settings.registerPeriodMs, () => this.registerNow())
-    this.#checkTimer = clock.every(CHECK_INTERVAL_MS, () => {
+    const { platform, config } = this.#broker
+    this.#timer = platform.clock.every(config.settings.registerPeriodMs, () => this.registerNow())
+    this.#checkTimer = platform.clock.every(CHECK_INTERVAL_MS, () => {
       this.#checkListed()
       this.#checkLeader()
     })
@@ -132,7 +127,7 @@ export class Registration {
   }
 
   #nameConflict(address: string, isRejected: boolean): void {
-    if (!isRejected) this.replaced = { address, atMs: this.#broker.clock.monotonicMs() }
+    if (!isRejected) this.replaced = { address, atMs: this.#broker.platform.clock.monotonicMs() }
     if (!isRejected || this.#rejectedFor !== null) return
     this.#rejectedFor = address
     this.#broker.logger.error(
@@ -214,7 +209,7 @@ export class Registration {
   tableChanged(): void {
     if (!this.#running || this.requests.leaderTerm === null) return
     const tableMs = this.requests.tableBytes / TABLE_BYTES_PER_MS
-    this.#debounce ??= this.#broker.clock.after(Math.max(DEBOUNCE_MS, tableMs), () => {
+    this.#debounce ??= this.#broker.platform.clock.after(Math.max(DEBOUNCE_MS, tableMs), () => {
       this.#debounce = null
       this.registerNow()
     })
@@ -275,7 +270,7 @@ export class Registration {
 
   /** Marks the topics that the response lists as ordered. As in 5.3, the mark is never removed. */
   #orderTopics(body: Buffer): void {
-    const term = this.#broker.term()
+    const term = this.#broker.term
     if (!term.isActive) return
     let names: string[]
     try {

@@ -25,9 +25,8 @@ import {
   TopicRouteData,
   Version
 } from '../../../protocol/index.ts'
-import { type Store, TOPIC_NAME_BYTES_MAX, type TopicSettings } from '../../../store/index.ts'
-import type { LiveConfig } from '../../config/index.ts'
-import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import { TOPIC_NAME_BYTES_MAX, type TopicSettings } from '../../../store/index.ts'
+import type { CoreContext } from '../../core/context.ts'
 import type { KnownLeader } from './leaderRelay.ts'
 import { isJoining, otherGroups, STORED_GROUPS } from './storedGroups.ts'
 
@@ -61,20 +60,18 @@ export interface CachedTable {
   readonly id: string
 }
 
-export interface RequestsHost {
-  readonly config: LiveConfig
-  readonly store: Store
-  /** `brokerIP1:port`. */
-  readonly address: string
-  readonly internalAddress?: string
-  term(): LeaderTerm
-  brokerId(): number
-  uptimeMs?(): number
+export interface RequestsHost
+  extends Pick<
+    CoreContext,
+    'platform' | 'config' | 'store' | 'term' | 'address' | 'internalAddress'
+  > {
+  readonly member: { brokerId(): number }
 }
 
 /** Builds the requests that register this broker and its topics with a name server. */
 export class RegistrationRequests {
   readonly #host: RequestsHost
+  readonly #startedMs: number
   /** The advertised address; see `Registration.addressChanged`. */
   address: string
   readonly #texts = new WeakMap<
@@ -99,16 +96,17 @@ export class RegistrationRequests {
   constructor(host: RequestsHost) {
     this.#host = host
     this.address = host.address
+    this.#startedMs = host.platform.clock.monotonicMs()
   }
 
   /** The term in which this broker leads; null if it follows. */
   get leaderTerm(): number | null {
-    return this.#host.brokerId() === LEADER_ID ? this.#host.store.raft.status().term : null
+    return this.#host.member.brokerId() === LEADER_ID ? this.#host.store.raft.status().term : null
   }
 
   /** Whether this follower announces a short heartbeat timeout, and must register more often. */
   get isReadFollower(): boolean {
-    return this.#host.config.values.slaveReadEnable && this.#host.brokerId() !== LEADER_ID
+    return this.#host.config.values.slaveReadEnable && this.#host.member.brokerId() !== LEADER_ID
   }
 
   /** Size of the last table, bytes. */
@@ -118,7 +116,7 @@ export class RegistrationRequests {
 
   /** Returns a registration with all topics. A follower's has none, as name servers ignore them. */
   table(peers: readonly string[] = [], cached: CachedTable | null = null): TableRequest {
-    const brokerId = this.#host.brokerId()
+    const brokerId = this.#host.member.brokerId()
     const { term, members } = this.#host.store.raft.status()
     if (brokerId !== LEADER_ID) {
       const body = encodeRegistration({ counter: 0, timestamp: 0, stateVersion: term }, [])
@@ -196,7 +194,7 @@ export class RegistrationRequests {
   }
 
   unregister(): RemotingCommand {
-    const fields = this.#identity(this.#host.brokerId())
+    const fields = this.#identity(this.#host.member.brokerId())
     return this.#signed(requestOf(RequestCode.UNREGISTER_BROKER, fields))
   }
 
@@ -211,7 +209,7 @@ export class RegistrationRequests {
     compressed: boolean,
     fields?: Partial<FieldsOf<typeof RequestCode.REGISTER_BROKER>>
   ): RemotingCommand {
-    const { config, internalAddress } = this.#host
+    const { config, internalAddress, platform } = this.#host
     const { peers, selfId, leaderAddress, part } = config.settings
     const self = peers.find(({ id }) => id === selfId)!
     const header = {
@@ -225,7 +223,7 @@ export class RegistrationRequests {
       compressed,
       bodyCrc32: crc32(body) & 0x7fffffff,
       topicChanges: this.#topicChanges,
-      uptimeMs: this.#host.uptimeMs?.(),
+      uptimeMs: Math.floor(platform.clock.monotonicMs() - this.#startedMs),
       ...fields
     }
     // A name server that ignores `tableId` rejects the checksum of the missing body.
@@ -335,7 +333,7 @@ export class RegistrationRequests {
   /** Returns `brokerPermission`. Topics of a slave that acts as master can be read only. */
   get #permission(): number {
     const { permission } = this.#host.config.settings
-    const isActing = this.#host.brokerId() === LEADER_ID && !this.#host.term().isActive
+    const isActing = this.#host.member.brokerId() === LEADER_ID && !this.#host.term.isActive
     return isActing ? permission & TopicPerm.read : permission
   }
 

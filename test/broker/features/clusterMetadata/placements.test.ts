@@ -334,19 +334,14 @@ t.test(
 t.test(
   'a packed registration has the attributes of routes, unless a name server cannot read them',
   withGroups({}, async (t, c) => {
-    const [{ store, config, address, term }] = await Promise.all([c.start('a'), c.start('b')])
+    const [broker] = await Promise.all([c.start('a'), c.start('b')])
+    const { store, config } = broker
     await c.run(`updateTopic -c C -t T -r 1 -w 1 ${ORDERED.Fixed}`)
     const topics = store.tables.topics as Map<string, TopicSettings>
     const attributes = { padding: 'x'.repeat(REGISTER_FRAME_BYTES_MAX) }
     const successor = { brokerName: 'b', perm: 6, position: 0, atMs: 0, isFinished: true }
     topics.set('T', { ...topics.get('T')!, attributes, successor, perm: 4 })
-    const requests = new RegistrationRequests({
-      store,
-      config,
-      address,
-      term: () => term,
-      brokerId: () => 0
-    })
+    const requests = new RegistrationRequests(broker)
     requests.otherQueuesOf = topic => otherQueuesOf({ store, config }, topic)
     const packed = (): string[] => {
       const body = decodeRegisterBrokerBody(requests.table().command.body, OWN_VERSION, true)

@@ -33,7 +33,7 @@ t.test('a slave with a changed brokerRole replaces a lost master', async t => {
   await halt(slave)
   const successor = await pair.open(1, { brokerRole: 'ASYNC_MASTER' })
   await serving(successor)
-  t.equal(successor.brokerId(), 0)
+  t.equal(successor.member.brokerId(), 0)
   const client = new TestClient(t, successor.address)
   const { extFields } = await client.send('T', 'after')
   t.equal(Number(extFields?.['queueOffset']), successor.store.tables.epochs.current?.firstOffset)
@@ -86,8 +86,8 @@ t.test('a master and two slaves become a group that elects its leader', async t 
   t.test('the old master follows, with an id that no other has', async t => {
     const old = await pair.open(0)
     await until(() => old.store.raft.status().leaderId !== null)
-    t.equal(old.brokerId(), 3)
-    t.equal(old.role(), 'SLAVE')
+    t.equal(old.member.brokerId(), 3)
+    t.equal(old.member.role(), 'SLAVE')
     await halt(old)
   })
 

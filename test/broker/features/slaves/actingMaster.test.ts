@@ -41,7 +41,7 @@ t.test('a slave locks queues while it acts as master, and nobody can send to it'
   t.equal(await lock(master.address, 'first'), 1)
   await caughtUp(slave, master)
   await halt(master)
-  await until(() => slave.brokerId() === 0)
+  await until(() => slave.member.brokerId() === 0)
   while ((await route())[0] !== slave.address) await until(() => true)
   t.strictSame(await route(), [slave.address, 4])
   t.equal(await lock(slave.address, 'second'), 0, 'the lock of the master holds')
@@ -54,7 +54,7 @@ t.test('a slave locks queues while it acts as master, and nobody can send to it'
 
   const back = await pair.open(0)
   await serving(back)
-  await until(() => slave.brokerId() === 1)
+  await until(() => slave.member.brokerId() === 1)
   while ((await route())[0] !== back.address) await until(() => true)
   t.strictSame(await route(), [back.address, 6])
 })

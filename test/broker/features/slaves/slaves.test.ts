@@ -26,9 +26,9 @@ t.test('a slave that starts before its master finds it, and copies all that it h
   await client.send('T', 'second')
   await caughtUp(slave, master)
   t.strictSame(bodies(await new TestClient(t, slave.address).read('T', 0)), ['first', 'second'])
-  t.equal(slave.role(), 'SLAVE')
-  t.equal(slave.brokerId(), 1)
-  t.equal(master.role(), 'ASYNC_MASTER')
+  t.equal(slave.member.role(), 'SLAVE')
+  t.equal(slave.member.brokerId(), 1)
+  t.equal(master.member.role(), 'ASYNC_MASTER')
 
   t.test('the routes have both, as in RocketMQ', async t => {
     const requester = new TestClient(t, pair.nameServer)
