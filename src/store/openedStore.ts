@@ -368,15 +368,12 @@ export class OpenedStore implements StateMachine {
   runtime(): StoreRuntime {
     const { queues, index } = this.#parts
     return {
-      diskRatio: this.retention.diskUsage.usedPercent / 100,
       diskFull: this.retention.diskUsage.isFull || !this.node.hasDiskSpace,
       logStartPosition: this.node.log.startPosition,
       logEndPosition: this.node.log.committedPosition,
       appliedIndex: this.#machine.appliedIndex,
       checkpointIndex: this.#checkpoints.checkpointIndex,
       queueCount: queues.count,
-      pendingSends: this.appender.pendingSends,
-      pendingBytes: this.appender.pendingBytes,
       indexRuns: index.runs.length,
       damage: this.#repair.damage,
       scrub: this.#scrubber.status,

@@ -4,8 +4,6 @@ import type { ScrubStatus } from './repair/scrubber.ts'
 import type { TieredStatus } from './tieredService.ts'
 
 export interface StoreRuntime {
-  /** Used fraction of the disk that holds the directory, 0…1. */
-  diskRatio: number
   diskFull: boolean
   /** Range of the log, in bytes. */
   logStartPosition: number
@@ -14,8 +12,6 @@ export interface StoreRuntime {
   /** Last entry whose derived state is on the disk. */
   checkpointIndex: number
   queueCount: number
-  pendingSends: number
-  pendingBytes: number
   indexRuns: number
   /** Damaged derived files: being rebuilt, or rebuilt since the start. */
   damage: DerivedDamage

@@ -185,8 +185,8 @@ t.test('at most 10 000 sends are pending at once; commits free capacity', async 
   // The batch would linger for the senders that have just received their responses.
   node.propose(true)
   node.commit()
-  t.equal(store.runtime().pendingSends, 0)
-  t.equal(store.runtime().pendingBytes, 0)
+  t.equal(store.pendingSends, 0)
+  t.equal(store.pendingBytes, 0)
   return await store.stop()
 })
 
@@ -203,7 +203,7 @@ t.test('64 MiB wait at most, also when nobody waits for them any more', async t 
   node.propose()
   clock.advance(2_800)
   t.ok(waiters.slice(0, 7).every(waiter => waiter.result === 'timeout'))
-  t.equal(store.runtime().pendingSends, 0)
+  t.equal(store.pendingSends, 0)
   t.equal(store.append(message('T', 0, body), new Waiter()), 'busy')
   node.commit()
   t.equal(store.append(message('T', 0, body), new Waiter()), null)
@@ -337,7 +337,7 @@ t.test('losing leadership fails everything at once and clears the assigned offse
   node.commit()
   t.equal(again.queueOffset, 1, 'the lost ones gave their offsets back')
   t.strictSame(bodies(await pull(store, {})), ['kept', 'again'])
-  t.equal(store.runtime().pendingBytes, 0)
+  t.equal(store.pendingBytes, 0)
   await store.stop()
 })
 
@@ -531,7 +531,7 @@ t.test('a full disk rejects sends and takes commands', async t => {
   })
   node.lead()
   t.equal(store.append(message('T', 0, 'x'), new Waiter()), 'diskFull')
-  t.equal(store.runtime().diskRatio, 0.95)
+  t.equal(store.diskUsage.usedPercent, 95)
   const command = store.execute({ type: 'putValue', room: 'r', key: 'k', value: 'v' })
   node.commit()
   t.match(await command, { changed: true })

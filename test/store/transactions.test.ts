@@ -173,7 +173,7 @@ t.test('a half message in doubt keeps its part of the log, even when the disk is
     clock.advance(1_000)
     for (let turns = 0; turns < 5; turns++) await turn()
   }
-  t.ok(store.runtime().diskRatio > 0.85)
+  t.ok(store.diskUsage.usedPercent > 85)
   t.ok(await store.lookups.messageAt(physicalOffset), 'not even then')
   const decided = { type: 'trimPrefix', index: 12, position: log.endPosition } as const
   t.equal((await store.execute(decided)).changed, false, 'nor by a decision of before it')

@@ -71,7 +71,7 @@ export class Handover {
     const { clock } = this.#broker.platform
     const timeoutMs = Math.min(DRAIN_MS_MAX, store.appendTimeoutMs + DRAIN_MARGIN_MS)
     const deadlineMs = clock.monotonicMs() + timeoutMs
-    await this.#waitWhile(() => term.isActive && store.runtime().pendingSends > 0, timeoutMs)
+    await this.#waitWhile(() => term.isActive && store.pendingSends > 0, timeoutMs)
     if (!term.isActive) return
     // A fenced leader retries its offsets forever. Without them, messages are only redelivered.
     const leftMs = Math.max(DRAIN_MARGIN_MS, deadlineMs - clock.monotonicMs())

@@ -98,7 +98,7 @@ t.test('sends under way when the leader is killed', async t => {
   t.equal(acknowledged.size, count)
   t.equal(new Set(stored).size, count, 'nothing that was acknowledged is missing')
   t.equal(stored.length, count, 'and what was repeated is stored once')
-  t.equal(leader.store.runtime().pendingSends, 0)
+  t.equal(leader.store.pendingSends, 0)
 })
 
 t.test('transactions in the middle of which the leader is killed', async t => {

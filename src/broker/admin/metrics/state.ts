@@ -17,7 +17,7 @@ export async function stateMetrics(broker: CoreContext, families: MetricFamilies
     families.gauge(`rocketmq_storage_${name}`, help, [[ON_DISK, value]])
   ofDisk('size_bytes', 'Used space of the disk that contains the store', totalBytes - freeBytes)
   families.gauge('ledgermq_disk_bytes', 'Size of the disk that contains the store', totalBytes)
-  const { pendingBytes } = store.runtime()
+  const { pendingBytes } = store
   ofDisk(
     'flush_behind_bytes',
     'Bytes of the log that are not yet durable on a quorum',

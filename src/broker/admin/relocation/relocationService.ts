@@ -47,9 +47,8 @@ export class RelocationService {
 
   async #run(): Promise<void> {
     const { store, term, logger } = this.#broker
-    const { diskFull, pendingBytes } = store.runtime()
     // Delayed messages of the last run still wait for space; more would only join them.
-    if (diskFull && pendingBytes > RELOCATION_BYTES_MAX) return
+    if (store.runtime().diskFull && store.pendingBytes > RELOCATION_BYTES_MAX) return
     this.#running = true
     try {
       for (let done = 0; this.#requestedPosition > done && term.isActive; ) {

@@ -153,7 +153,7 @@ function memory({ platform, memoryReports }: AdminContext): Part {
 
 function log(broker: AdminContext): Part {
   const runtime = broker.store.runtime()
-  const ratio = javaDouble(runtime.diskRatio)
+  const ratio = javaDouble(broker.store.diskUsage.usedPercent / 100)
   return {
     commitLogDiskRatio: ratio,
     [`commitLogDiskRatio_${broker.config.settings.logDirectory}`]: ratio,
@@ -161,11 +161,11 @@ function log(broker: AdminContext): Part {
     commitLogMinOffset: runtime.logStartPosition,
     commitLogMaxOffset: runtime.logEndPosition,
     // A message enters its queue when it is committed, so uncommitted ones count as dispatch lag.
-    dispatchBehindBytes: runtime.pendingBytes,
+    dispatchBehindBytes: broker.store.pendingBytes,
     dispatchMaxBuffer: 0,
     pageCacheLockTimeMills: 0,
     remainTransientStoreBufferNumbs: NO_BUFFER_POOL,
-    remainHowManyDataToFlush: bytesText(runtime.pendingBytes),
+    remainHowManyDataToFlush: bytesText(broker.store.pendingBytes),
     scrubPhase: runtime.scrub.phase,
     scrubPercent: runtime.scrub.percent,
     scrubBytes: runtime.scrub.bytes,
@@ -181,7 +181,7 @@ function log(broker: AdminContext): Part {
 function queues(broker: AdminContext): Part {
   const { values } = broker.config
   const part: Part = {
-    sendThreadPoolQueueSize: broker.store.runtime().pendingSends,
+    sendThreadPoolQueueSize: broker.store.pendingSends,
     sendThreadPoolQueueCapacity: PENDING_SENDS_MAX,
     sendThreadPoolQueueHeadWaitTimeMills: 0,
     EndTransactionQueueSize: 0,

@@ -63,7 +63,7 @@ const keyed = (key: string, more: Record<string, string> = {}) => ({
 
 /** Proposes what the senders sent, without a commit. */
 async function inLog({ broker, node }: Fixture, sends: number): Promise<void> {
-  await until(() => broker.store.runtime().pendingSends >= sends)
+  await until(() => broker.store.pendingSends >= sends)
   node.propose()
 }
 
