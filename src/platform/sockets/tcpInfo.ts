@@ -1,19 +1,23 @@
 /** Reads the state of a connection from Linux, which Node.js does not expose (tcp(7)). */
-import { linuxFunction } from '../process/systemFunction.ts'
+import { systemFunction } from '../process/systemFunction.ts'
 
 const IPPROTO_TCP = 6
 const TCP_INFO = 11
 const TCP_ESTABLISHED = 1
-/** Offset of `tcpi_bytes_acked`. */
-const BYTES_ACKED = 120
+/** Indexes of `tcpi_bytes_acked` and `tcpi_bytes_received` among the 64-bit words. */
+const BYTES_ACKED = 15
+const BYTES_RECEIVED = 16
 
-const info = Buffer.alloc(BYTES_ACKED + 8)
+const words = new BigUint64Array(BYTES_RECEIVED + 1)
+const info = new Uint8Array(words.buffer)
 const infoBytes = new Uint32Array(1)
 let getOption: ((...args: unknown[]) => number) | null = null
 
-/** Enables the other functions, unless the system lacks what they need. */
-export async function loadTcpInfo(): Promise<void> {
-  getOption ??= await linuxFunction('int getsockopt(int, int, int, void *, void *)')
+/** Enables the other functions. Resolves to false if the system lacks what they need. */
+export async function loadTcpInfo(): Promise<boolean> {
+  if (process.platform === 'linux')
+    getOption ??= await systemFunction('int getsockopt(int, int, int, void *, void *)')
+  return getOption !== null
 }
 
 function read(fd: number): boolean {
@@ -30,5 +34,11 @@ export function hasPeerLeft(fd: number): boolean {
 export function acknowledgedBytes(fd: number): number | null {
   const isKnown = read(fd) && infoBytes[0] === info.length
   // Some sandboxes imitate Linux, and leave it at 0.
-  return (isKnown && Number(info.readBigUInt64LE(BYTES_ACKED))) || null
+  return (isKnown && Number(words[BYTES_ACKED])) || null
+}
+
+/** Returns the counters of an established connection, in bytes; else zeros. */
+export function countersOf(fd: number): [received: number, acknowledged: number] {
+  if (!read(fd) || infoBytes[0] !== info.length || info[0] !== TCP_ESTABLISHED) return [0, 0]
+  return [Number(words[BYTES_RECEIVED]), Number(words[BYTES_ACKED])]
 }
