@@ -89,6 +89,7 @@ export type { QueueUnit } from './queues/consumeQueue.ts'
 export type { BucketWait } from './read/bucketWait.ts'
 export { DeliveryPool, LARGE_MESSAGE_BYTES } from './read/deliveryPools.ts'
 export { forkedMessages } from './read/forkedMessages.ts'
+export type { KeyQuery } from './read/lookups.ts'
 export { PRELOAD_MESSAGES, type TimePrecision } from './read/lookups.ts'
 export {
   FILTER_WORK_MAX,

@@ -13,8 +13,9 @@ export interface KeySelection {
    * and their retries.
    */
   origin?: string | undefined
-  beginTimestamp: number
-  endTimestamp: number
+  /** Range of store times, ms since 1970. By default, it has no bounds. */
+  beginTimestamp?: number
+  endTimestamp?: number
 }
 
 /** A selection of messages by key, expressed as hashes of the key index. */
@@ -32,7 +33,7 @@ export class KeyCandidates {
 
   /** Resolves to the newest `max` positions from `from` up to `end`, newest first. */
   async search(index: KeyIndex, max: number, from: number, end: number): Promise<number[]> {
-    const { beginTimestamp, endTimestamp } = this.#selection
+    const { beginTimestamp = 0, endTimestamp = Number.MAX_SAFE_INTEGER } = this.#selection
     const found: number[] = []
     for (const hash of this.#hashes)
       for (const position of await index.search(hash, beginTimestamp, endTimestamp, max, end, from))

@@ -472,14 +472,7 @@ export class Lookups {
       this.#startOf(topic),
       tables.compacted.has(topic) ? tables.trim.position : 0
     )
-    const selection = {
-      topic,
-      key,
-      origin,
-      beginTimestamp: 0,
-      endTimestamp: Number.MAX_SAFE_INTEGER
-    }
-    const candidates = new KeyCandidates(selection, this.#topics)
+    const candidates = new KeyCandidates({ topic, key, origin }, this.#topics)
     return await candidates.search(index, max, from, this.endPosition)
   }
 
@@ -550,7 +543,7 @@ export class Lookups {
       if (visit(message) !== false) count += 1
     }
     if (includeTiered && tables.tiered.isOn && count < query.maxMessages) {
-      const [from] = tables.tiered.rangeOfTime(tables.trim.position, query.beginTimestamp)
+      const [from] = tables.tiered.rangeOfTime(tables.trim.position, query.beginTimestamp ?? 0)
       if (whole.isRemote(from) && from < whole.indexedPosition) incomplete ??= NOT_INDEXED
     }
     const result: KeyQueryResult = {

@@ -12,7 +12,7 @@ import {
 } from '../../../protocol/index.ts'
 import { hiddenReason, type Store, subjectOf, type TimerRef } from '../../../store/index.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
-import { unreadableError } from '../deduplication/markers.ts'
+import { queryOrThrow } from '../deduplication/markers.ts'
 import type { ForwardingContext } from '../forwarding/context.ts'
 
 /** Maximum number of a topic's messages with one key that a request inspects. */
@@ -91,16 +91,13 @@ export async function findCopies(
     if (bytes !== null && storedTopicOf(bytes) === where) visit(bytes)
     return copies
   }
-  const { unreadable, isCut } = await store.lookups.query({
+  const { isCut } = await queryOrThrow(store, {
     topic: where,
     origin: selection.topic,
     key: selection.key,
     maxMessages: isWaiting ? WAITING_MAX : COPIES_MAX,
-    beginTimestamp: 0,
-    endTimestamp: Number.MAX_SAFE_INTEGER,
     visit
   })
-  if (unreadable > 0) throw unreadableError()
   if (isCut === true || copies.length > COPIES_MAX)
     throw new TooManyCopiesError(
       selection.isId

@@ -11,7 +11,7 @@ import {
 } from '../../../protocol/index.ts'
 import { MARKERS_TOPIC, type Store } from '../../../store/index.ts'
 import { lastSent, sendOfMarker } from '../deduplication/duplicates.ts'
-import { markerName, relocatedName, unreadableError } from '../deduplication/markers.ts'
+import { markerName, queryOrThrow, relocatedName } from '../deduplication/markers.ts'
 import { NO_BODY, type Selection, TooManyCopiesError } from './copies.ts'
 
 /** Maximum number of records that a page inspects. */
@@ -117,13 +117,11 @@ async function scan(
     if (at < first) continue
     if (left === 0) return `${logStart} ${at}`
     let position = -1
-    const { unreadable, isCut } = await store.lookups.query({
+    const { isCut } = await queryOrThrow(store, {
       topic,
       key,
       origin,
       maxMessages: left,
-      beginTimestamp: 0,
-      endTimestamp: Number.MAX_SAFE_INTEGER,
       beforePosition: at === first ? before : undefined,
       visit(record) {
         left -= 1
@@ -131,7 +129,6 @@ async function scan(
         visit(record)
       }
     })
-    if (unreadable > 0) throw unreadableError()
     if (isCut !== true) continue
     if (position < 0) throw new TooManyCopiesError(`too many keys collide with ${key}: use ids`)
     return `${logStart} ${at} ${position}`

@@ -12,7 +12,7 @@ import {
   markerName,
   markerRecord,
   mayHaveMarker,
-  unreadableError
+  queryOrThrow
 } from '../deduplication/markers.ts'
 import type { Step } from './step.ts'
 
@@ -114,12 +114,10 @@ export class StepMarkers {
     const key = message.properties.get(MessageProperty.UNIQ_KEY)
     if (key === undefined) return true
     const places = new Set<string>()
-    const { unreadable, isCut } = await this.#broker.store.lookups.query({
+    const { isCut } = await queryOrThrow(this.#broker.store, {
       topic,
       key,
       maxMessages: CANDIDATES_MAX,
-      beginTimestamp: 0,
-      endTimestamp: Number.MAX_SAFE_INTEGER,
       visit(bytes) {
         const found = decodeStoredMessage(bytes)
         if (!isCandidate(found)) return false
@@ -127,7 +125,6 @@ export class StepMarkers {
         return true
       }
     })
-    if (unreadable > 0) throw unreadableError()
     return places.size <= 1 && isCut !== true
   }
 

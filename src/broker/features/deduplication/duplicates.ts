@@ -8,7 +8,13 @@ import {
 import type { Store } from '../../../store/index.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
 import { type StoredSend, storedSend } from '../sendIds/storedSend.ts'
-import { findMarker, relocatedName, unreadableError, wasCancelled } from './markers.ts'
+import {
+  findMarker,
+  queryOrThrow,
+  relocatedName,
+  unreadableError,
+  wasCancelled
+} from './markers.ts'
 
 /** How long a client may retry its own send, however short its `withinMs` is, in ms. */
 const CLIENT_RETRY_WINDOW_MS = 120_000
@@ -79,25 +85,16 @@ export async function lastSent(
 }
 
 /** Resolves to whether a send's message has expired before every group got it. */
-async function hasExpiredUnconsumed(
-  { tables, lookups }: Store,
-  sent: EarlierSend
-): Promise<boolean> {
+async function hasExpiredUnconsumed(store: Store, sent: EarlierSend): Promise<boolean> {
+  const { tables } = store
   const { topic, key, physicalOffset, storeTimestamp } = sent
   if (physicalOffset >= tables.visibility(topic).start) return false
   const isLost = (stored: Buffer): boolean =>
     tables.hasExpiredUnconsumed(topic, getQueueId(stored, 0), getQueueOffset(stored, 0))
   if (storedTopicOf(sent.bytes, 0) === topic) return isLost(sent.bytes)
   // A delayed message expires as the copy that was stored when it was due.
-  const { messages, unreadable } = await lookups.query({
-    topic,
-    key,
-    maxMessages: DELIVERIES_MAX,
-    beginTimestamp: storeTimestamp,
-    endTimestamp: Number.MAX_SAFE_INTEGER
-  })
-  if (unreadable > 0) throw unreadableError()
-  return messages.some(isLost)
+  const query = { topic, key, maxMessages: DELIVERIES_MAX, beginTimestamp: storeTimestamp }
+  return (await queryOrThrow(store, query)).messages.some(isLost)
 }
 
 /** Resolves to the earlier send that makes the one with the id `ownId` a duplicate, or null. */

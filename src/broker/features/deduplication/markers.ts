@@ -18,7 +18,13 @@ import {
   storedMessageSize,
   storedPropertyOf
 } from '../../../protocol/index.ts'
-import { MARKERS_TOPIC, type MessageInput, type Store, subjectIn } from '../../../store/index.ts'
+import {
+  type KeyQuery,
+  MARKERS_TOPIC,
+  type MessageInput,
+  type Store,
+  subjectIn
+} from '../../../store/index.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
 import { encodePair } from '../../produce/validation/propertyScan.ts'
@@ -110,29 +116,16 @@ export async function findMarker(
   includeTiered = false
 ): Promise<Buffer | null> {
   if (!includeTiered && !mayHaveMarker(store, name, sinceMs)) return null
-  const { messages, unreadable, incomplete } = await store.lookups.query({
-    topic: MARKERS_TOPIC,
-    key: name,
-    includeTiered,
-    maxMessages: 1,
-    beginTimestamp: sinceMs,
-    endTimestamp: Number.MAX_SAFE_INTEGER
-  })
-  if (unreadable > 0) throw unreadableError()
+  const query = { topic: MARKERS_TOPIC, key: name, maxMessages: 1, beginTimestamp: sinceMs }
+  const { messages, incomplete } = await queryOrThrow(store, { ...query, includeTiered })
   if (incomplete !== undefined) throw new Error(`tiered storage cannot be searched: ${incomplete}`)
   return messages[0] ?? null
 }
 
 /** Resolves to up to `max` markers of a name, newest first. */
 export async function newestMarkers(store: Store, name: string, max: number): Promise<Buffer[]> {
-  const { messages, unreadable } = await store.lookups.query({
-    topic: MARKERS_TOPIC,
-    key: name,
-    maxMessages: max,
-    beginTimestamp: 0,
-    endTimestamp: Number.MAX_SAFE_INTEGER
-  })
-  if (unreadable > 0) throw unreadableError()
+  const query = { topic: MARKERS_TOPIC, key: name, maxMessages: max }
+  const { messages } = await queryOrThrow(store, query)
   return [...messages].sort((a, b) => getPhysicalOffset(b, 0) - getPhysicalOffset(a, 0))
 }
 
@@ -169,6 +162,13 @@ function markerBytes(host: string): number {
   const marker = markerRecord(markerName('sent', '', ''), encodeHost(host, 0))
   const topicBytes = Buffer.from(marker.topic)
   return storedMessageSize({ ...marker, topicBytes, queueOffset: 0, storeTimestamp: 0 })
+}
+
+/** Like `Lookups.query`, but rejects if a message that may have the key is damaged. */
+export async function queryOrThrow({ lookups }: Store, query: KeyQuery) {
+  const result = await lookups.query(query)
+  if (result.unreadable > 0) throw unreadableError()
+  return result
 }
 
 export function unreadableError(): Error {

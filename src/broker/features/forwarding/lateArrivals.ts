@@ -80,13 +80,7 @@ async function isStored(
   { topic, key, sentOn, bornTimestamp }: ForwardedMessage,
   store: Store
 ): Promise<boolean> {
-  const { messages } = await store.lookups.query({
-    topic,
-    key,
-    maxMessages: CANDIDATES_MAX,
-    beginTimestamp: 0,
-    endTimestamp: Number.MAX_SAFE_INTEGER
-  })
+  const { messages } = await store.lookups.query({ topic, key, maxMessages: CANDIDATES_MAX })
   return messages
     .map(bytes => decodeStoredMessage(bytes))
     .some(

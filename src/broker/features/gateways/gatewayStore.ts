@@ -286,7 +286,7 @@ class GatewayRequest {
     const { store } = this.#broker
     await untilLogApplied(this.#broker)
     const beginTimestamp = store.storeClock.wallMs() - DEDUPLICATION_WINDOW_MS
-    const query = { beginTimestamp, endTimestamp: Number.MAX_SAFE_INTEGER, maxMessages: 1 }
+    const query = { beginTimestamp, maxMessages: 1 }
     for (const at of repeated) {
       const message = messages[at]
       const key = message === undefined ? null : keyOf(message)

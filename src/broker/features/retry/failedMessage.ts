@@ -90,8 +90,13 @@ async function positionOfId(
     checksums.add(bodyCrc)
     return true
   }
-  const always = { beginTimestamp: 0, endTimestamp: Number.MAX_SAFE_INTEGER, includeTiered: true }
   for (const topic of [retryTopic(group), origin])
-    await store.lookups.query({ ...always, topic, key, visit, maxMessages: CANDIDATES_MAX })
+    await store.lookups.query({
+      topic,
+      key,
+      visit,
+      maxMessages: CANDIDATES_MAX,
+      includeTiered: true
+    })
   return checksums.size === 1 ? positions[0]! : null
 }

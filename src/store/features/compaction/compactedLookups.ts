@@ -67,7 +67,7 @@ export class CompactedLookups extends Lookups {
   /** Adds last messages that the key index lost when their original position was trimmed. */
   override async query(query: KeyQuery): Promise<KeyQueryResult> {
     const result = await super.query(query)
-    const { topic, key, maxMessages, beginTimestamp, endTimestamp } = query
+    const { topic, key, maxMessages, beginTimestamp = 0, endTimestamp = Infinity } = query
     const { messages } = result
     if (!this.host.tables.compacted.has(topic)) return result
     for (const queueId of this.host.readable.queueIds(topic)) {

@@ -28,8 +28,6 @@ export async function findTimers(
     origin: topic.startsWith(RETRY_PREFIX) ? undefined : topic,
     key: uniqueKey,
     maxMessages: FOUND_MAX,
-    beginTimestamp: 0,
-    endTimestamp: Number.MAX_SAFE_INTEGER,
     visit(bytes) {
       const message = decodeStoredMessage(bytes)
       const { physicalOffset: position, properties } = message
