@@ -69,16 +69,17 @@ export function underOwnTopic(
   let encoded = encodeProperties(properties.set(MessageProperty.POP_CK, popCk))
   // If the handle does not fit, the message can be read but not acknowledged.
   if (encoded.length > PROPERTIES_BYTES_MAX) encoded = encodeProperties(message.properties)
-  return rewritten({ ...message, topic, queueId: handle.queueId, queueOffset: offset }, encoded)
+  return encodeStored({ ...message, topic, queueId: handle.queueId, queueOffset: offset }, encoded)
 }
 
 /** Returns a stored message under another topic. */
 export function underTopic(stored: Buffer, topic: string): Buffer {
   const message = decodeStoredMessage(stored)
-  return rewritten({ ...message, topic }, encodeProperties(message.properties))
+  return encodeStored({ ...message, topic }, encodeProperties(message.properties))
 }
 
-function rewritten(message: StoredMessage, properties: Buffer): Buffer {
+/** Returns a decoded message in the stored layout, with these properties instead of its own. */
+export function encodeStored(message: StoredMessage, properties: Buffer): Buffer {
   const fields = {
     topicBytes: Buffer.from(message.topic),
     queueId: message.queueId,

@@ -4,7 +4,6 @@ import { Mutex, pushTo } from '../../../platform/index.ts'
 import {
   DRAINED_FROM,
   decodeStoredMessages,
-  encodeHost,
   encodeProperties,
   isFenced,
   isGroupTopic,
@@ -13,15 +12,12 @@ import {
   MessageSysFlag,
   PROPERTIES_BYTES_MAX,
   poppedTopicOf,
-  putPhysicalOffset,
   type RemotingCommand,
   type RequestOf,
   ResponseCode,
   response,
   type StoredMessage,
-  SystemTopic,
-  storedMessageSize,
-  writeStoredMessage
+  SystemTopic
 } from '../../../protocol/index.ts'
 import {
   CLUSTER,
@@ -36,14 +32,15 @@ import type { Feature } from '../../core/feature.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { newTopic } from '../../metadata/topics/index.ts'
 import { markerRecord } from '../deduplication/markers.ts'
+import { encodeStored } from '../delivery/retryMessage.ts'
 import { storeOnce } from '../due/index.ts'
 import { presentQueue } from '../forwarding/queues.ts'
-import { copyForTopic } from '../pending/delivery.ts'
+import { copyForTopic, targetOf } from '../pending/delivery.ts'
 import type { Drain } from './step.ts'
 
 /** The messages of the last batch, by `kind@source`. A source that has failed repeats them. */
 const LAST_BATCHES = new ValueMap('movedMessages', jsonValues<string[]>())
-const { REAL_TOPIC, REAL_QID, RETRY_TOPIC, SHARDING_KEY } = MessageProperty
+const { REAL_QID, RETRY_TOPIC, SHARDING_KEY } = MessageProperty
 
 /**
  * Copies a batch to the queues that continue those of its messages. `markers` has the marker
@@ -79,11 +76,6 @@ export async function copyToDestinations(
   for (const [brokerName, messages] of byGroup) await drain.copy(brokerName, messages, kind)
 }
 
-/** Returns the topic that contains the message, or will. */
-function targetOf({ topic, properties }: StoredMessage): string {
-  return isHoldingTopic(topic) ? (properties.get(REAL_TOPIC) ?? topic) : topic
-}
-
 /** Returns whether the topic is a broker's own, and has messages that must outlive its group. */
 export function isCreatedOnDemand({ config }: AdminContext, topic: string): boolean {
   return (
@@ -102,19 +94,8 @@ export function encodeMoved(messages: readonly StoredMessage[]): Buffer {
     // Without its mark, a copy is at worst a duplicate.
     if (encoded.length > PROPERTIES_BYTES_MAX && properties.delete(DRAINED_FROM))
       encoded = encodeProperties(properties)
-    const fields = {
-      ...message,
-      topicBytes: Buffer.from(message.topic),
-      sysFlag: message.sysFlag & ~MessageSysFlag.transactionMask,
-      preparedTransactionOffset: 0,
-      bornHost: encodeHost(message.bornHost.address, message.bornHost.port),
-      storeHost: encodeHost(message.storeHost.address, message.storeHost.port),
-      properties: encoded
-    }
-    const bytes = Buffer.allocUnsafe(storedMessageSize(fields))
-    writeStoredMessage(bytes, 0, fields)
-    putPhysicalOffset(bytes, 0, message.physicalOffset)
-    return bytes
+    const sysFlag = message.sysFlag & ~MessageSysFlag.transactionMask
+    return encodeStored({ ...message, sysFlag, preparedTransactionOffset: 0 }, encoded)
   })
   return Buffer.concat(parts)
 }

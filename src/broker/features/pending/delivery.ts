@@ -12,10 +12,12 @@ import {
   getSysFlag,
   hostBits,
   isGroupTopic,
+  isHoldingTopic,
   isLightQueue,
   MessageProperty,
   PROPERTIES_BYTES_MAX,
   RESENT_MARK,
+  type StoredMessage,
   SystemTopic,
   storedPropertyOf
 } from '../../../protocol/index.ts'
@@ -25,11 +27,7 @@ import { cancelledMarker, isReplacedRetry, unreadableError } from '../deduplicat
 import type { ForwardingContext } from '../forwarding/context.ts'
 import { forwardIfQueueMoved } from '../forwarding/lateMessages.ts'
 import { presentQueue } from '../forwarding/queues.ts'
-
-type Needs = Pick<
-  ForwardingContext,
-  'logger' | 'config' | 'store' | 'topics' | 'otherGroups' | 'sendPauses' | 'storeHost'
->
+import type { ScheduleContext } from './context.ts'
 
 const REAL_TOPIC_NAME = Buffer.from(MessageProperty.REAL_TOPIC)
 const UNIQUE_KEY_NAME = Buffer.from(MessageProperty.UNIQ_KEY)
@@ -43,7 +41,7 @@ const PAIR_END = 0x02
  * Returns the message to deliver: the pending one under its real topic, in an existing queue, with
  * its properties unchanged. Returns null if it names no valid target.
  */
-function deliveryOf(stored: Buffer, broker: Needs): MessageInput | null {
+function deliveryOf(stored: Buffer, broker: ScheduleContext): MessageInput | null {
   const topic = storedPropertyOf(stored, REAL_TOPIC_NAME)
   const queueId = Number(storedPropertyOf(stored, REAL_QUEUE_NAME) ?? Number.NaN)
   if (topic === null) return null
@@ -83,7 +81,7 @@ function missing(
  * The retry of a replaced message becomes the marker of its cancellation.
  */
 export async function deliveryAt(
-  broker: Needs,
+  broker: ScheduleContext,
   physicalOffset: number,
   finish = (message: MessageInput, _stored: Buffer): MessageInput => message
 ): Promise<MessageInput | null | 'unreadable'> {
@@ -110,12 +108,17 @@ export async function deliveryAt(
 
 /** Like `deliveryAt`, for a client's request. Rejects if the message is unreadable. */
 export async function earlyDeliveryAt(
-  broker: Needs,
+  broker: ScheduleContext,
   position: number
 ): Promise<MessageInput | null> {
   const message = await deliveryAt(broker, position)
   if (message === 'unreadable') throw unreadableError()
   return message
+}
+
+/** Returns the topic that contains the message, or will. */
+export function targetOf({ topic, properties }: StoredMessage): string {
+  return isHoldingTopic(topic) ? (properties.get(MessageProperty.REAL_TOPIC) ?? topic) : topic
 }
 
 /** Returns a copy of a timer message that stays pending at another log position. */

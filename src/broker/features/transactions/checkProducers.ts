@@ -2,13 +2,11 @@ import { topicNeed } from '../../../access/index.ts'
 import {
   decodeStoredMessage,
   MessageProperty,
-  offsetMessageId,
+  offsetIdOf,
   PUB,
   type RemotingCommand,
   RequestCode,
-  requestOf,
-  storeHostAt,
-  storeHostBytes
+  requestOf
 } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
 import type { ClientInfo } from '../../metadata/clients/index.ts'
@@ -73,17 +71,14 @@ export function checkCommand(
   checks: number,
   brokerName: string
 ): RemotingCommand {
-  const { bytes } = half
-  const stored = decodeStoredMessage(bytes)
-  const hostAt = storeHostAt(stored.sysFlag)
-  const storeHost = bytes.subarray(hostAt, hostAt + storeHostBytes(stored.sysFlag))
+  const stored = decodeStoredMessage(half.bytes)
   const uniqueKey = stored.properties.get(MessageProperty.UNIQ_KEY)
   const fields = {
     topic: half.realTopic,
     bname: brokerName,
     tranStateTableOffset: stored.queueOffset,
     commitLogOffset: stored.physicalOffset,
-    offsetMsgId: offsetMessageId(storeHost, stored.physicalOffset),
+    offsetMsgId: offsetIdOf(stored),
     msgId: uniqueKey,
     transactionId: uniqueKey
   }

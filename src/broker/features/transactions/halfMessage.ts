@@ -1,8 +1,6 @@
 import { mayUseOwned } from '../../../access/index.ts'
 import type { Sender } from '../../../protocol/index.ts'
 import {
-  BORN_HOST_AT,
-  bornHostBytes,
   decodeStoredMessage,
   encodeProperties,
   FIRST_POSITION,
@@ -10,21 +8,17 @@ import {
   isStoredMessage,
   MessageProperty,
   MessageSysFlag,
-  putPhysicalOffset,
   SENT_BY,
   SENT_FOR,
   type StoredMessage,
   SystemTopic,
-  storedMessageSize,
   storedPropertyOf,
-  storedTopicOf,
-  storeHostAt,
-  storeHostBytes,
-  writeStoredMessage
+  storedTopicOf
 } from '../../../protocol/index.ts'
 import type { MessageInput } from '../../../store/index.ts'
 import type { Gate } from '../../core/access.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
+import { encodeStored } from '../delivery/retryMessage.ts'
 import { presentQueue } from '../forwarding/queues.ts'
 import { copyForTopic } from '../pending/delivery.ts'
 
@@ -123,28 +117,9 @@ export function resumedMessage(bytes: Buffer, storeHost: Buffer): MessageInput |
  * position, under its real topic and queue.
  */
 export function checkBody(half: HalfMessage, checks: number): Buffer {
-  const { bytes } = half
-  const stored = decodeStoredMessage(bytes)
-  const hostAt = storeHostAt(stored.sysFlag)
-  const fields = {
-    topicBytes: Buffer.from(half.realTopic),
-    queueId: half.realQueueId,
-    flag: stored.flag,
-    queueOffset: stored.queueOffset,
-    sysFlag: stored.sysFlag,
-    bornTimestamp: stored.bornTimestamp,
-    bornHost: bytes.subarray(BORN_HOST_AT, BORN_HOST_AT + bornHostBytes(stored.sysFlag)),
-    storeTimestamp: stored.storeTimestamp,
-    storeHost: bytes.subarray(hostAt, hostAt + storeHostBytes(stored.sysFlag)),
-    reconsumeTimes: stored.reconsumeTimes,
-    preparedTransactionOffset: stored.preparedTransactionOffset,
-    body: stored.body,
-    properties: withCheckTimes(stored, checks)
-  }
-  const body = Buffer.allocUnsafe(storedMessageSize(fields))
-  writeStoredMessage(body, 0, fields)
-  putPhysicalOffset(body, 0, stored.physicalOffset)
-  return body
+  const stored = decodeStoredMessage(half.bytes)
+  const message = { ...stored, topic: half.realTopic, queueId: half.realQueueId }
+  return encodeStored(message, withCheckTimes(stored, checks))
 }
 
 function withCheckTimes(stored: StoredMessage, checks: number): Buffer {

@@ -2,15 +2,13 @@ import { topicNeed } from '../../../../access/index.ts'
 import type { AccessRequirement, Sender } from '../../../../protocol/index.ts'
 import {
   decodeStoredMessage,
-  isHoldingTopic,
-  MessageProperty,
   PUB,
   type RemotingCommand,
-  type StoredMessage,
   UPDATE
 } from '../../../../protocol/index.ts'
 import type { Store } from '../../../../store/index.ts'
 import type { Gate } from '../../../core/access.ts'
+import { targetOf } from '../../pending/delivery.ts'
 
 /**
  * Resolves to the rejection if the sender may not access a message that it identified by position,
@@ -28,11 +26,7 @@ export async function messageRejection(
   // Any bytes of a body can look like a message. Only its queue proves that it is one.
   const unit = await store.lookups.unit(topic, queueId, queueOffset)
   const isQueued = unit?.physicalOffset === physicalOffset
-  return gate.checkPermissions(sender, isQueued ? needsOf(sentTo(message)) : gate.operating, true)
-}
-
-function sentTo({ topic, properties }: StoredMessage): string {
-  return isHoldingTopic(topic) ? (properties.get(MessageProperty.REAL_TOPIC) ?? topic) : topic
+  return gate.checkPermissions(sender, isQueued ? needsOf(targetOf(message)) : gate.operating, true)
 }
 
 /** Resolves to the rejection if the sender may not resume or discard an abandoned transaction. */
