@@ -59,7 +59,7 @@ export function uniqueSearchStartMs({
 export async function sendOfMarker(store: Store, marker: Buffer): Promise<EarlierSend | null> {
   const message = await store.lookups.messageAt(getPhysicalOffset(marker, 0) + marker.length)
   if (message === null) throw unreadableError()
-  const sent = storedSend(message, 0)
+  const sent = storedSend(message)
   return sent && Object.assign(sent, { bytes: message })
 }
 

@@ -1,8 +1,13 @@
 /** Decides which members of a group may lease a message, while their filters differ. */
 import { getOrInsert } from '../../../platform/index.ts'
-import { boundedFailure, MessageProperty, UNSELECTED } from '../../../protocol/index.ts'
+import {
+  boundedFailure,
+  MessageProperty,
+  storedPropertyOf,
+  UNSELECTED
+} from '../../../protocol/index.ts'
 import type { Subscription } from '../../metadata/clients/index.ts'
-import { selects, storedProperty } from '../sqlFilter/index.ts'
+import { selects } from '../sqlFilter/index.ts'
 
 /** Interval at which a request that waits behind another member's message is checked, ms. */
 export const RECHECK_MS = 1_000
@@ -60,7 +65,7 @@ export function otherRecipients(
     kind === 'begun' ? [...filters, ...Array.from(former.values(), each => each.filter)] : filters
   const names = all.filter(each => selects(each, bytes, at)).map(({ name }) => name)
   if (kind !== 'groupRetry') return names
-  return names.length > 0 && storedProperty(bytes, at, ORIGINAL_TOPIC) === topic ? names : null
+  return names.length > 0 && storedPropertyOf(bytes, ORIGINAL_TOPIC, at) === topic ? names : null
 }
 
 /** Jobs or keys that wait for members with certain filters, so that others read them only once. */

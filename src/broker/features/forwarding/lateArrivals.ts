@@ -1,8 +1,7 @@
 import { KeyedMutex } from '../../../platform/index.ts'
 import {
-  ByteRange,
   decodeStoredMessage,
-  findProperty,
+  internedProperty,
   MessageProperty,
   type RemotingCommand,
   ResponseCode,
@@ -41,11 +40,8 @@ export interface ForwardedMessage {
 export function forwardedMessageOf(header: SendHeader): ForwardedMessage | null {
   if (header.producerGroup !== FORWARDER_GROUP) return null
   const { topic, bornTimestamp, propertiesSource, propertiesAt, propertiesBytes } = header
-  const range = new ByteRange()
   const property = (name: Buffer): string =>
-    findProperty(propertiesSource, propertiesAt, propertiesAt + propertiesBytes, name, range)
-      ? propertiesSource.toString('utf8', range.start, range.end)
-      : ''
+    internedProperty(propertiesSource, propertiesAt, propertiesAt + propertiesBytes, name) ?? ''
   const sentOn = property(FORWARDED_FROM_NAME)
   return sentOn === '' ? null : { topic, key: property(UNIQUE_KEY_NAME), sentOn, bornTimestamp }
 }

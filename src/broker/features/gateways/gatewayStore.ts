@@ -1,9 +1,7 @@
 import { crc32 } from 'node:zlib'
 import { KeyedMutex } from '../../../platform/index.ts'
 import {
-  ByteRange,
   decodeGatewayStore,
-  findProperty,
   GATEWAY_CHANGES_MAX,
   GATEWAY_SPACE,
   type GatewayChange,
@@ -11,6 +9,7 @@ import {
   type GatewayMessage,
   GatewayStored,
   hasPriorities,
+  internedProperty,
   MessageProperty,
   queueOfPriority,
   type RemotingCommand,
@@ -354,7 +353,5 @@ class GatewayRequest {
 
 /** Returns the first key of a message; null if it has none. */
 function keyOf({ properties }: GatewayMessage): string | null {
-  const range = new ByteRange()
-  if (!findProperty(properties, 0, properties.length, KEYS, range)) return null
-  return properties.toString('utf8', range.start, range.end).split(' ', 1)[0]!
+  return internedProperty(properties, 0, properties.length, KEYS)?.split(' ', 1)[0] ?? null
 }

@@ -2,17 +2,17 @@ import { BoundedMap, type Platform } from '../../../platform/index.ts'
 import {
   ByteRange,
   dlqTopic,
-  findProperty,
   getPhysicalOffset,
   getPropertiesRange,
   getStoreTimestamp,
-  getTopicRange,
+  internedProperty,
   isGroupTopic,
   isHoldingTopic,
   MessageProperty,
   retryTopic,
   SENT_BY,
-  SENT_FOR
+  SENT_FOR,
+  storedTopicOf
 } from '../../../protocol/index.ts'
 import {
   CLUSTER,
@@ -189,7 +189,7 @@ export class AccountStorage implements Meter {
 
   /** Returns the account that has paid for a stored message, and so pays for its relocation. */
   payerOf(stored: Uint8Array): string | undefined {
-    const topic = this.#topicOf(stored)
+    const topic = storedTopicOf(stored)
     getPropertiesRange(stored, 0, this.#range)
     return this.#accountOf({
       topic,
@@ -239,7 +239,7 @@ export class AccountStorage implements Meter {
    */
   #chargeMessage(usage: AccountUsage, message: MessageInput, size: number, overhead: number): void {
     const { topic, original, account } = message
-    const hasWaited = original !== undefined && isHoldingTopic(this.#topicOf(original))
+    const hasWaited = original !== undefined && isHoldingTopic(storedTopicOf(original))
     if (hasWaited && this.#isCounted(original))
       this.ledger.refund(usage.name, getPhysicalOffset(original, 0), original.length)
     this.#add(usage, size + overhead, isHoldingTopic(topic) ? size : 0)
@@ -291,29 +291,18 @@ export class AccountStorage implements Meter {
     const owner = ownerOfTopic({ topics: this.topics, groups: this.groupPayers }, realTopic)
     if (isGroupTopic(realTopic)) return owner
     return (
-      this.#property(properties, SENT_FOR_NAME) ??
-      this.#property(properties, SENT_BY_NAME) ??
+      propertyIn(properties, SENT_FOR_NAME) ??
+      propertyIn(properties, SENT_BY_NAME) ??
       owner ??
-      this.ownerOfTopic(this.#property(properties, RETRY_TOPIC) ?? '')
+      this.ownerOfTopic(propertyIn(properties, RETRY_TOPIC) ?? '')
     )
   }
 
   #realTopicOf(topic: string, properties: Uint8Array): string {
-    return isHoldingTopic(topic) ? (this.#property(properties, REAL_TOPIC) ?? topic) : topic
+    return isHoldingTopic(topic) ? (propertyIn(properties, REAL_TOPIC) ?? topic) : topic
   }
+}
 
-  #topicOf(stored: Uint8Array): string {
-    getTopicRange(stored, 0, this.#range)
-    return this.#text(stored)
-  }
-
-  #property(properties: Uint8Array, name: Buffer): string | undefined {
-    const isThere = findProperty(properties, 0, properties.length, name, this.#range)
-    return isThere ? this.#text(properties) : undefined
-  }
-
-  #text({ buffer, byteOffset }: Uint8Array): string {
-    const { start, end } = this.#range
-    return Buffer.from(buffer, byteOffset + start, end - start).toString()
-  }
+function propertyIn(properties: Uint8Array, name: Buffer): string | null {
+  return internedProperty(properties, 0, properties.length, name)
 }

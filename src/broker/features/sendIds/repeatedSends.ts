@@ -132,7 +132,7 @@ export class RepeatedSends implements SendIds {
   #responseOf(messages: Buffer[], header: SendHeader, connection: Connection): SendWaiter | null {
     const { store, config, topics } = this.#broker
     const bytes = messages[0]!
-    const first = storedSend(bytes, 0)
+    const first = storedSend(bytes)
     if (first === null || deletedTopicOf(store.tables, bytes) !== null) return null
     // A check may have rolled it back, because its producer has not begun the local transaction.
     if (first.isHalf && !store.tables.transactions.has(first.physicalOffset)) return null
@@ -160,7 +160,7 @@ function slotOf({ producerId, sequence }: SendId): number {
 /** Returns whether the send may have stored this message. Clients choose ids, which may collide. */
 function isSameSend(stored: Buffer, header: SendHeader, account: string): boolean {
   const { bornTimestamp, properties } = decodeStoredMessage(stored)
-  const topic = storedSend(stored, 0)?.topic
+  const topic = storedSend(stored)?.topic
   if (bornTimestamp !== header.bornTimestamp) return false
   // A retry names its first sender, and may have become a dead letter.
   if (isGroupTopic(header.topic))

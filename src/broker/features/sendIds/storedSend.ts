@@ -6,18 +6,17 @@ import {
   getQueueId,
   getQueueOffset,
   getStoreTimestamp,
-  getTopicRange,
   MessageProperty,
   readLong,
-  SystemTopic
+  SystemTopic,
+  storedPropertyOf,
+  storedTopicOf
 } from '../../../protocol/index.ts'
 
 const UNIQUE_KEY = Buffer.from(MessageProperty.UNIQ_KEY)
 const REAL_TOPIC = Buffer.from(MessageProperty.REAL_TOPIC)
 const REAL_QUEUE = Buffer.from(MessageProperty.REAL_QID)
 const DELIVER_TIME = Buffer.from(MessageProperty.TIMER_DELIVER_MS)
-/** Reused for all look-ups. */
-const range = new ByteRange()
 const DIVERTED_TO = new Set<string>([
   SystemTopic.SCHEDULE,
   SystemTopic.TIMER,
@@ -39,30 +38,22 @@ export interface StoredSend {
 }
 
 /** Reads a message of the log; null if it has no UNIQ_KEY. */
-export function storedSend(bytes: Uint8Array, at: number): StoredSend | null {
-  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
-  const properties = new ByteRange()
-  getPropertiesRange(buffer, at, properties)
-  const property = (name: Buffer): string | null =>
-    findProperty(buffer, properties.start, properties.end, name, range)
-      ? buffer.toString('utf8', range.start, range.end)
-      : null
-  const key = property(UNIQUE_KEY)
+export function storedSend(bytes: Buffer): StoredSend | null {
+  const key = storedPropertyOf(bytes, UNIQUE_KEY)
   if (key === null) return null
-  getTopicRange(buffer, at, range)
-  const storedTopic = buffer.toString('utf8', range.start, range.end)
+  const storedTopic = storedTopicOf(bytes)
   const diverted = DIVERTED_TO.has(storedTopic)
-  const topic = diverted ? (property(REAL_TOPIC) ?? storedTopic) : storedTopic
-  const queueId = diverted ? Number(property(REAL_QUEUE) ?? 0) : getQueueId(buffer, at)
+  const topic = diverted ? (storedPropertyOf(bytes, REAL_TOPIC) ?? storedTopic) : storedTopic
+  const queueId = diverted ? Number(storedPropertyOf(bytes, REAL_QUEUE) ?? 0) : getQueueId(bytes, 0)
   return {
     topic,
     key,
     queueId,
-    queueOffset: getQueueOffset(buffer, at),
-    physicalOffset: getPhysicalOffset(buffer, at),
-    storeTimestamp: getStoreTimestamp(buffer, at),
+    queueOffset: getQueueOffset(bytes, 0),
+    physicalOffset: getPhysicalOffset(bytes, 0),
+    storeTimestamp: getStoreTimestamp(bytes, 0),
     isHalf: storedTopic === SystemTopic.TRANS_HALF,
-    dueMs: storedTopic === SystemTopic.TIMER ? dueTime(buffer, properties) : null
+    dueMs: storedTopic === SystemTopic.TIMER ? dueTime(bytes) : null
   }
 }
 
@@ -70,8 +61,9 @@ export function storedSend(bytes: Uint8Array, at: number): StoredSend | null {
  * Returns the delivery time. The broker wrote it after the client's properties, so the last value
  * wins.
  */
-function dueTime(bytes: Buffer, properties: ByteRange): number | null {
+function dueTime(bytes: Buffer): number | null {
   const value = new ByteRange()
-  if (!findProperty(bytes, properties.start, properties.end, DELIVER_TIME, value)) return null
+  getPropertiesRange(bytes, 0, value)
+  if (!findProperty(bytes, value.start, value.end, DELIVER_TIME, value)) return null
   return readLong(bytes, value.start, value.end - value.start)
 }

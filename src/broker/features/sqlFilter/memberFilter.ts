@@ -1,9 +1,4 @@
-import {
-  ByteRange,
-  findProperty,
-  getPropertiesRange,
-  MessageProperty
-} from '../../../protocol/index.ts'
+import { MessageProperty, storedPropertyOf } from '../../../protocol/index.ts'
 import { FILTER_WORK_MAX, type MessageFilter } from '../../../store/index.ts'
 
 /** The parts of a subscription that select messages. */
@@ -14,20 +9,11 @@ export interface Selector {
 }
 
 const TAGS = Buffer.from(MessageProperty.TAGS)
-const range = new ByteRange()
-
-/** Returns a property of the stored message at `at`; '' if it has none of that name. */
-export function storedProperty(bytes: Uint8Array, at: number, name: Buffer): string {
-  getPropertiesRange(bytes, at, range)
-  if (!findProperty(bytes, range.start, range.end, name, range)) return ''
-  const { start, end } = range
-  return Buffer.from(bytes.buffer, bytes.byteOffset + start, end - start).toString()
-}
 
 /** Returns whether a stored message matches. Tags are compared as text, as clients do. */
 export function selects({ tags, codes, filter }: Selector, bytes: Uint8Array, at = 0): boolean {
   if (codes === null) return filter?.matches(bytes, at) ?? true
-  return tags.includes(storedProperty(bytes, at, TAGS))
+  return tags.includes(storedPropertyOf(bytes, TAGS, at) ?? '')
 }
 
 /** Filters one read of a member whose group has several filters. */
