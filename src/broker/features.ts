@@ -96,7 +96,7 @@ export function createFeatures(broker: Whole, fail: (reason: string) => void): F
     [lite.mode, keyed, new OrderedMode(broker, polls, concurrent.checkPullRetries), concurrent],
     new PullMode(broker, reports)
   )
-  const cancellations = new CancelService(broker, timers, jobs, modes)
+  const cancellations = new CancelService(broker, timers, jobs)
   const completions = new CompletionService(broker, sends)
   const all: (SendFeature<Whole> & SharesMetadata)[] = [
     ...broker.coreFeatures(sends, pulls, (term, listing) => {

@@ -9,7 +9,6 @@ import {
   requestOf,
   response,
   responseTo,
-  type StoredMessage,
   SystemTopic
 } from '../../../protocol/index.ts'
 import {
@@ -24,8 +23,8 @@ import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import { queryOtherMembers } from '../../metadata/clients/consumerIds.ts'
 import { markerName, markerRecord, wasCancelled } from '../deduplication/markers.ts'
+import type { DeliveryContext } from '../delivery/context.ts'
 import { type Mark, storeOnce } from '../due/index.ts'
-import type { ForwardingContext } from '../forwarding/context.ts'
 import { mayHaveRun } from '../workers/leasedGroups.ts'
 import { hasForeignPullers } from '../workers/pullers.ts'
 import { type Copy, groupsOf } from './copies.ts'
@@ -50,28 +49,6 @@ const POLL_INTERVAL_MS = 5
 
 export type Outcome = 'cancelled' | 'uncertain' | 'tooLate'
 
-/** How groups receive a topic's messages: a part of `DeliveryModes`. */
-export interface Deliveries {
-  readonly all: readonly { readonly subQueues?: { groupsOf(topic: string): string[] } }[]
-  forGroup(topic: string, group: string): GroupDeliveries
-  readonly workerLeases: {
-    moveToRetries(group: string, messages: readonly StoredMessage[]): Promise<void>
-  }
-}
-
-interface GroupDeliveries {
-  hasBegun(
-    topic: string,
-    group: string,
-    messages: readonly StoredMessage[],
-    revoke: boolean
-  ): Promise<(boolean | null)[]>
-  readonly keyOrder?: object
-  readonly blockingRetries?: {
-    retryNow(topic: string, group: string, message: StoredMessage): Promise<boolean>
-  }
-}
-
 /** The quota for marks is exhausted. The message is for the client. */
 export class TooManyMarksError extends Error {
   override readonly name = 'TooManyMarksError'
@@ -87,16 +64,14 @@ export class TooManyMarksError extends Error {
  * if all have tracked since the message was stored and have not reached it.
  */
 export class CancelMarks {
-  readonly #broker: ForwardingContext
-  readonly #deliveries: Deliveries
+  readonly #broker: DeliveryContext
   readonly #limit: FairLimit
   /** End of the log when this node last began to lead. */
   #termStartPosition = 0
   /** Log time of the next sweep, ms. */
   #sweepMs = 0
 
-  constructor(broker: ForwardingContext, deliveries: Deliveries) {
-    this.#deliveries = deliveries
+  constructor(broker: DeliveryContext) {
     this.#broker = broker
     this.#limit = broker.limits.add({
       name: 'withdrawnMessages',
@@ -147,8 +122,7 @@ export class CancelMarks {
 
   /** Cancels messages of one topic in their queues. Resolves to the outcome of each. */
   async cancel(topic: string, copies: readonly Copy[]): Promise<Outcome[]> {
-    const { store } = this.#broker
-    const { term } = this.#broker
+    const { store, term } = this.#broker
     const isMarked = (copy: Copy): boolean => hasMark(store, topic, copy.physicalOffset)
     const cancelled = new Set<Copy>()
     for (const copy of copies.filter(isMarked))
@@ -232,7 +206,7 @@ export class CancelMarks {
     const messages = copies.map(({ stored }) => stored)
     const byGroup = await Promise.all(
       groupsOf(this.#broker, topic).map(group =>
-        this.#deliveries.forGroup(topic, group).hasBegun(topic, group, messages, revoke)
+        this.#broker.modes.forGroup(topic, group).hasBegun(topic, group, messages, revoke)
       )
     )
     return copies.map((_, at) => {
@@ -348,7 +322,7 @@ function readOffsets({ reader, queues }: Store, topic: string): ReadOffsets {
 }
 
 /** GET_READ_OFFSETS, from the leader. */
-export const getReadOffsets: Handlers<ForwardingContext> = {
+export const getReadOffsets: Handlers<DeliveryContext> = {
   async GET_READ_OFFSETS({ header }, _caller, { store, platform }) {
     const { topic } = header
     const positions = header.positions?.match(/\d+/g)?.map(Number) ?? []

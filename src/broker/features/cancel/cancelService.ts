@@ -23,15 +23,9 @@ import { type Caller, catching, type Handlers } from '../../core/handler.ts'
 import { wasCancelled } from '../deduplication/markers.ts'
 import { pinLog } from '../deduplication/pinLog.ts'
 import type { JobSends } from '../deduplication/sendJob.ts'
-import type { ForwardingContext } from '../forwarding/context.ts'
+import type { DeliveryContext } from '../delivery/context.ts'
 import { mayHaveMoved, type TimerService } from '../timers/index.ts'
-import {
-  CancelMarks,
-  type Deliveries,
-  getReadOffsets,
-  type Outcome,
-  TooManyMarksError
-} from './cancelMarks.ts'
+import { CancelMarks, getReadOffsets, type Outcome, TooManyMarksError } from './cancelMarks.ts'
 import {
   assertUnambiguous,
   COPIES_MAX,
@@ -69,24 +63,17 @@ type Selecting = RequestOf<'LIST_WAITING_MESSAGES' | 'CANCEL_MESSAGES' | 'DELIVE
  * Cancels pending messages, or delivers them early. Each such change is one entry, which no
  * delivery overlaps.
  */
-export class CancelService implements Feature<ForwardingContext> {
-  readonly #broker: ForwardingContext
+export class CancelService implements Feature<DeliveryContext> {
+  readonly #broker: DeliveryContext
   readonly #waiting: WaitingCopies
   readonly #marks: CancelMarks
-  readonly #deliveries: Deliveries
   readonly #unique: UniqueSends
 
-  constructor(
-    broker: ForwardingContext,
-    timers: TimerService,
-    jobs: JobSends,
-    deliveries: Deliveries
-  ) {
-    this.#deliveries = deliveries
+  constructor(broker: DeliveryContext, timers: TimerService, jobs: JobSends) {
     this.#broker = broker
-    this.#marks = new CancelMarks(broker, deliveries)
+    this.#marks = new CancelMarks(broker)
     this.#waiting = new WaitingCopies(broker, timers, this.#marks)
-    this.#unique = new UniqueSends(broker, jobs, timers, this.#marks, deliveries)
+    this.#unique = new UniqueSends(broker, jobs, timers, this.#marks)
   }
 
   lead(): void {
@@ -98,7 +85,7 @@ export class CancelService implements Feature<ForwardingContext> {
     return this.#marks.hide([queuedCopyOf(stored)])
   }
 
-  handlers(): Handlers<ForwardingContext> {
+  handlers(): Handlers<DeliveryContext> {
     const tooMany = (error: unknown) =>
       (error instanceof TooManyCopiesError || error instanceof TooManyMarksError) &&
       response(ResponseCode.ILLEGAL_OPERATION, error.message)
@@ -144,7 +131,7 @@ export class CancelService implements Feature<ForwardingContext> {
 
   /** Resolves to whether a selected message waits, or any group may not have begun it. */
   async #mayStillBegin(selection: Selection): Promise<boolean> {
-    const { store } = this.#broker
+    const { store, modes } = this.#broker
     const { topic } = selection
     // In the order in which a message moves, so that it cannot slip through.
     for (const where of [SystemTopic.SCHEDULE, SystemTopic.TIMER])
@@ -155,9 +142,7 @@ export class CancelService implements Feature<ForwardingContext> {
       const copies = [...queued, ...(await findRetried(store, selection, group))]
       const messages = copies.filter(copy => !isPassed(store, copy, group)).map(each => each.stored)
       if (messages.length === 0) continue
-      const begun = await this.#deliveries
-        .forGroup(topic, group)
-        .hasBegun(topic, group, messages, false)
+      const begun = await modes.forGroup(topic, group).hasBegun(topic, group, messages, false)
       if (begun.some(each => each !== true)) return true
     }
     return groups.length === 0 && queued.length > 0
@@ -315,7 +300,7 @@ export class CancelService implements Feature<ForwardingContext> {
     selections: readonly Selection[],
     isChosen: (copy: Copy) => boolean
   ): Promise<void> {
-    const { store } = this.#broker
+    const { store, modes } = this.#broker
     const { pops } = store.tables
     for (const group of pops.count === 0 ? [] : consumersOf(store, topic))
       for (const where of [topic, retryTopic(group)]) {
@@ -324,7 +309,7 @@ export class CancelService implements Feature<ForwardingContext> {
           .map(queueId => ({ group, topic: where, queueId }))
         if (queues.every(queue => pops.returned(queue).size === 0)) continue
         const copies = await findAll(store, where, selections, copy => isChosen({ ...copy, group }))
-        await this.#deliveries.workerLeases.moveToRetries(
+        await modes.workerLeases.moveToRetries(
           group,
           copies.map(({ stored }) => stored)
         )
@@ -386,11 +371,9 @@ export class CancelService implements Feature<ForwardingContext> {
     isChosen: (copy: Copy) => boolean,
     mayRetry = isChosen
   ): Promise<number> {
-    const { store, consumers } = this.#broker
+    const { store, consumers, modes } = this.#broker
     const { topic } = selection
-    const withoutOffsets = this.#deliveries.all.flatMap(
-      mode => mode.subQueues?.groupsOf(topic) ?? []
-    )
+    const withoutOffsets = modes.all.flatMap(mode => mode.subQueues?.groupsOf(topic) ?? [])
     const connected = consumers.groupsOfTopic(topic)
     const groups = new Set([...consumersOf(store, topic), ...connected, ...withoutOffsets])
     let ended = 0
@@ -401,9 +384,7 @@ export class CancelService implements Feature<ForwardingContext> {
       for (const copy of [...originals, ...(await findRetried(store, selection, group))])
         if (
           mayRetry({ ...copy, group }) &&
-          (await this.#deliveries
-            .forGroup(topic, group)
-            .blockingRetries?.retryNow(topic, group, copy.stored))
+          (await modes.forGroup(topic, group).blockingRetries?.retryNow(topic, group, copy.stored))
         )
           ended += 1
     return ended + (await this.#waiting.deliver(selection, isChosen))
@@ -421,10 +402,10 @@ export class CancelService implements Feature<ForwardingContext> {
     // Operators retry a key with another request, which also resets its delivery count.
     const isByKey = isOrderedByKey(this.#broker.topics.find(topic)?.attributes)
     let ended: number
-    if (action === 'SKIP')
+    if (action === 'SKIP') {
       await this.#moveReturned(topic, [selection], each => each.group === group)
-    if (action === 'SKIP') ended = (await this.#waiting.cancel([selection], isChosen)).ended.size
-    else if (isByKey) ended = await this.#waiting.deliver(selection, isChosen)
+      ended = (await this.#waiting.cancel([selection], isChosen)).ended.size
+    } else if (isByKey) ended = await this.#waiting.deliver(selection, isChosen)
     else ended = await this.#deliver(selection, isChosen)
     const change = { topic, group, messageId, action, by: caller.address }
     if (ended > 0) this.#broker.logger.info('Retry changed', change)

@@ -19,9 +19,9 @@ import {
   wasCancelled,
   wasReplaced
 } from '../deduplication/markers.ts'
-import type { ForwardingContext } from '../forwarding/context.ts'
+import type { DeliveryContext } from '../delivery/context.ts'
 import type { TimerService } from '../timers/index.ts'
-import { type CancelMarks, type Deliveries, TooManyMarksError } from './cancelMarks.ts'
+import { type CancelMarks, TooManyMarksError } from './cancelMarks.ts'
 import {
   COPIES_MAX,
   type Copy,
@@ -67,21 +67,14 @@ type Result = { readonly response: RemotingCommand | null } | null
  * If the key leaves its queue, the entry also hides the values that were kept in order.
  */
 export class Debouncer {
-  readonly #broker: ForwardingContext
+  readonly #broker: DeliveryContext
   readonly #timers: TimerService
   readonly #marks: CancelMarks
-  readonly #deliveries: Deliveries
 
-  constructor(
-    broker: ForwardingContext,
-    timers: TimerService,
-    marks: CancelMarks,
-    deliveries: Deliveries
-  ) {
+  constructor(broker: DeliveryContext, timers: TimerService, marks: CancelMarks) {
     this.#broker = broker
     this.#timers = timers
     this.#marks = marks
-    this.#deliveries = deliveries
   }
 
   /**
@@ -219,7 +212,7 @@ export class Debouncer {
    */
   #orders(group: string, { stored }: Copy): boolean {
     const { tables, raft } = this.#broker.store
-    if (this.#deliveries.forGroup(stored.topic, group).keyOrder !== undefined)
+    if (this.#broker.modes.forGroup(stored.topic, group).keyOrder !== undefined)
       return stored.properties.has(MessageProperty.SHARDING_KEY)
     return tables.lockOwner(group, stored, raft.timeMs()) !== null
   }
@@ -252,7 +245,7 @@ export class Debouncer {
       .filter(each => each.topic === topic && hiddenReason(tables, subjectOf(each)) !== null)
     if (messages.length === 0) return
     for (const group of groupsOf(this.#broker, topic))
-      this.#deliveries
+      this.#broker.modes
         .forGroup(topic, group)
         .hasBegun(topic, group, messages, true)
         .catch(() => {})

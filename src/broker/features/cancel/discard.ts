@@ -13,9 +13,7 @@ import {
 import { resolveRejection } from '../accounts/auth/index.ts'
 import type { ForwardingContext } from '../forwarding/context.ts'
 import type { CancelMarks } from './cancelMarks.ts'
-import type { Copy } from './copies.ts'
-
-const NO_BODY = Buffer.alloc(0)
+import { type Copy, NO_BODY } from './copies.ts'
 
 /**
  * DISCARD_DEAD_LETTERS. A group's offset cannot resolve a dead letter that follows an unresolved

@@ -22,10 +22,10 @@ import {
 import { earlierMarker, findMarker, markerName } from '../deduplication/markers.ts'
 import { pinLog } from '../deduplication/pinLog.ts'
 import { asSend, type JobSends, NO_ID, propertiesOfSend } from '../deduplication/sendJob.ts'
+import type { DeliveryContext } from '../delivery/context.ts'
 import { storeOnce } from '../due/index.ts'
-import type { ForwardingContext } from '../forwarding/context.ts'
 import type { TimerService } from '../timers/index.ts'
-import type { CancelMarks, Deliveries } from './cancelMarks.ts'
+import type { CancelMarks } from './cancelMarks.ts'
 import { type Copy, findCopies, findRetried, findWaiting, groupsOf } from './copies.ts'
 import { Debouncer, type Replacement } from './debouncer.ts'
 
@@ -33,29 +33,21 @@ type Request = RequestOf<'SEND_UNIQUE'>
 
 /** SEND_UNIQUE: sends that depend on the last message with their key. */
 export class UniqueSends {
-  readonly #broker: ForwardingContext
+  readonly #broker: DeliveryContext
   readonly #jobs: JobSends
   readonly #timers: TimerService
   readonly #marks: CancelMarks
-  readonly #deliveries: Deliveries
   readonly #debouncer: Debouncer
 
-  constructor(
-    broker: ForwardingContext,
-    jobs: JobSends,
-    timers: TimerService,
-    marks: CancelMarks,
-    deliveries: Deliveries
-  ) {
+  constructor(broker: DeliveryContext, jobs: JobSends, timers: TimerService, marks: CancelMarks) {
     this.#broker = broker
     this.#jobs = jobs
     this.#timers = timers
     this.#marks = marks
-    this.#deliveries = deliveries
-    this.#debouncer = new Debouncer(broker, timers, marks, deliveries)
+    this.#debouncer = new Debouncer(broker, timers, marks)
   }
 
-  readonly handler: Handlers<ForwardingContext> = {
+  readonly handler: Handlers<DeliveryContext> = {
     SEND_UNIQUE: async (request, caller) => {
       const { b: topic, priority = null, deduplicationKey, mode, lookUpOnly } = request.header
       const properties = propertiesOfSend(request)
@@ -172,7 +164,7 @@ export class UniqueSends {
       isAnyThrottled ||= copy !== undefined
       if (copy === null) continue
       if (copy !== undefined && !isThrottled(copy)) return false
-      const mode = this.#deliveries.forGroup(topic, group)
+      const mode = this.#broker.modes.forGroup(topic, group)
       const [hasBegun] = await mode.hasBegun(topic, group, [(copy ?? queued).stored], false)
       if (hasBegun !== false) return false
     }
