@@ -1,5 +1,5 @@
 import { AUDIT_STREAMS } from '../../../access/index.ts'
-import { Mutex, pushTo, reasonOf } from '../../../platform/index.ts'
+import { groupBy, Mutex, reasonOf } from '../../../platform/index.ts'
 import {
   type DrainStatus,
   groupRecordText,
@@ -303,8 +303,7 @@ function isSettled({ pending, problems }: Count): boolean {
 
 /** Returns the largest items of each kind and action, and the sum of the others. */
 function largest(pending: readonly PendingItem[]): PendingItem[] {
-  const byKind = new Map<string, PendingItem[]>()
-  for (const item of pending) pushTo(byKind, `${item.action} ${item.kind}`, item)
+  const byKind = groupBy(pending, item => `${item.action} ${item.kind}`)
   return [...byKind.values()].flatMap(all => {
     const rest = all.sort((a, b) => b.count - a.count).splice(SUBJECTS_MAX)
     if (rest.length === 0) return all

@@ -3,7 +3,7 @@ import type { AdminContext } from '../../admin/context.ts'
 import type { Yielder } from '../../core/largeResponses.ts'
 import { storedMessages } from '../../core/storedMessages.ts'
 import { isAwaited } from '../backlogs/readers.ts'
-import type { Drain } from './step.ts'
+import type { Round } from './round.ts'
 
 const ALL = '%LMQ%*'
 
@@ -19,7 +19,7 @@ export class LightBacklogs {
 
   /** `copied` are the topics whose messages another group has dispatched again. */
   async pending(
-    drain: Drain,
+    drain: Round,
     copied: ReadonlySet<string>,
     yielder: Yielder
   ): Promise<PendingItem[]> {

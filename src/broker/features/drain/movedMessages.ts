@@ -2,15 +2,11 @@
 
 import { Mutex, pushTo } from '../../../platform/index.ts'
 import {
-  DRAINED_FROM,
   decodeStoredMessages,
-  encodeProperties,
   isFenced,
   isGroupTopic,
   isHoldingTopic,
   MessageProperty,
-  MessageSysFlag,
-  PROPERTIES_BYTES_MAX,
   poppedTopicOf,
   type RemotingCommand,
   type RequestOf,
@@ -32,11 +28,10 @@ import type { Feature } from '../../core/feature.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { newTopic } from '../../metadata/topics/index.ts'
 import { markerRecord } from '../deduplication/markers.ts'
-import { encodeStored } from '../delivery/retryMessage.ts'
 import { storeOnce } from '../due/index.ts'
 import { presentQueue } from '../forwarding/queues.ts'
 import { copyForTopic, targetOf } from '../pending/delivery.ts'
-import type { Drain } from './step.ts'
+import type { Round } from './round.ts'
 
 /** The messages of the last batch, by `kind@source`. A source that has failed repeats them. */
 const LAST_BATCHES = new ValueMap('movedMessages', jsonValues<string[]>())
@@ -44,11 +39,11 @@ const { REAL_QID, RETRY_TOPIC, SHARDING_KEY } = MessageProperty
 
 /**
  * Copies a batch to the queues that continue those of its messages. `markers` has the marker
- * records that precede some of them. Rejects like `Drain.destinationOf` and `Drain.copy`.
+ * records that precede some of them. Rejects like `Round.destinationOf` and `Round.copy`.
  */
 export async function copyToDestinations(
   broker: AdminContext,
-  drain: Drain,
+  drain: Round,
   kind: string,
   batch: readonly StoredMessage[],
   markers?: ReadonlyMap<StoredMessage, StoredMessage>
@@ -83,21 +78,6 @@ export function isCreatedOnDemand({ config }: AdminContext, topic: string): bool
     topic === SystemTopic.TRANS_CHECK_MAX_TIME ||
     topic === config.values.msgTraceTopicName
   )
-}
-
-/** Encodes messages without what refers to other entries of this log. */
-export function encodeMoved(messages: readonly StoredMessage[]): Buffer {
-  const parts = messages.map(message => {
-    const properties = new Map(message.properties)
-    properties.delete(MessageProperty.INNER_MULTI_QUEUE_OFFSET)
-    let encoded = encodeProperties(properties)
-    // Without its mark, a copy is at worst a duplicate.
-    if (encoded.length > PROPERTIES_BYTES_MAX && properties.delete(DRAINED_FROM))
-      encoded = encodeProperties(properties)
-    const sysFlag = message.sysFlag & ~MessageSysFlag.transactionMask
-    return encodeStored({ ...message, sysFlag, preparedTransactionOffset: 0 }, encoded)
-  })
-  return Buffer.concat(parts)
 }
 
 /** Stores the messages of draining groups. Quotas do not apply: they were accepted before. */

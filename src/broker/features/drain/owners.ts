@@ -2,13 +2,14 @@ import { RequestCode, ResponseCode, requestOf, response } from '../../../protoco
 import { CLUSTER } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import type { Feature } from '../../core/feature.ts'
-import type { Drain, DrainStep } from './step.ts'
+import type { Round } from './round.ts'
+import type { DrainStep } from './step.ts'
 
 const NAMES_PER_REQUEST = 1_000
 
 /** Hands over the owners of topics and groups. Otherwise their next user would be charged. */
 export function movedOwners(broker: CoreContext): DrainStep & Feature {
-  async function move(drain: Drain): Promise<void> {
+  async function move(drain: Round): Promise<void> {
     for (const kind of ['topics', 'groups'] as const) {
       const all = [...(broker.quotas.storage?.[kind].all ?? [])]
       while (all.length > 0) {

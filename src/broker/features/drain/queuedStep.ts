@@ -29,7 +29,8 @@ import { firstUnfiltered, isBroadcasting, type Readers, readersOf } from '../bac
 import { LightBacklogs } from './lightBacklogs.ts'
 import { copyToDestinations, isCreatedOnDemand } from './movedMessages.ts'
 import { exchangeReaders } from './readersStep.ts'
-import { batchesOf, type Drain, type DrainStep } from './step.ts'
+import type { Round } from './round.ts'
+import { batchesOf, type DrainStep } from './step.ts'
 
 /** Offsets up to which queues were copied to other groups, by `topic@queueId`. */
 export const COPIED = new ValueMap('drainCopied', NUMBER_VALUES)
@@ -56,7 +57,7 @@ export class QueuedStep implements DrainStep {
     this.#isOwned = isOwned
   }
 
-  async pending(drain: Drain): Promise<PendingItem[]> {
+  async pending(drain: Round): Promise<PendingItem[]> {
     const yielder = new Yielder(this.#broker.platform.clock)
     const pending: PendingItem[] = []
     const copied = new Set<string>()
@@ -90,7 +91,7 @@ export class QueuedStep implements DrainStep {
     return pending.concat(await this.#light.pending(drain, areCopied ? copied : new Set(), yielder))
   }
 
-  async move(drain: Drain): Promise<void> {
+  async move(drain: Round): Promise<void> {
     const { queues } = this.#broker.store
     const yielder = new Yielder(this.#broker.platform.clock)
     for (const [topic, groups] of await this.#readers(drain, drain.targets)) {
@@ -117,7 +118,7 @@ export class QueuedStep implements DrainStep {
   }
 
   /** Resolves to the consumer groups of the topics with messages, here and at the `others`. */
-  async #readers(drain: Drain, others: readonly string[]): Promise<Readers> {
+  async #readers(drain: Round, others: readonly string[]): Promise<Readers> {
     const { store, topics } = this.#broker
     const names = store.queues.topics().filter(topic => {
       const settings = topics.find(topic)
@@ -175,7 +176,7 @@ export class QueuedStep implements DrainStep {
   }
 
   /** Records the result of `firstUnfiltered`, because the consumer may leave. */
-  async #skipFiltered(drain: Drain, queue: QueueRef, group: string): Promise<void> {
+  async #skipFiltered(drain: Round, queue: QueueRef, group: string): Promise<void> {
     const from = this.#broker.store.queues.nextOffset({ ...queue, group })
     const first = this.#nextOffset(queue, group)
     const offset = await firstUnfiltered(this.#broker, queue, group, first, () => drain.hasTime())
@@ -184,7 +185,7 @@ export class QueuedStep implements DrainStep {
   }
 
   /** Returns the kind of the topic's messages if they move; otherwise null. */
-  #movedKind(drain: Drain, topic: string, groups: ReadonlySet<string>): string | null {
+  #movedKind(drain: Round, topic: string, groups: ReadonlySet<string>): string | null {
     const broker = this.#broker
     if (topic.startsWith(DLQ_PREFIX)) return 'dead letters'
     if (groups.size > 0 || isGatewayTopic(topic) || this.#broadcasting(topic).length > 0)
@@ -214,7 +215,7 @@ export class QueuedStep implements DrainStep {
     return Math.max(copied, this.#offset(BROADCAST, queue), ...formerGroups.map(next))
   }
 
-  async #moveQueue(drain: Drain, kind: string, queue: QueueRef): Promise<void> {
+  async #moveQueue(drain: Round, kind: string, queue: QueueRef): Promise<void> {
     const { store } = this.#broker
     const group = resolverOf(queue.topic)
     const end = store.queues.maxOffset(queue.topic, queue.queueId)

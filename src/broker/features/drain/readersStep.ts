@@ -3,7 +3,8 @@ import { RequestCode, requestOf, TopicReaders } from '../../../protocol/index.ts
 import type { AdminContext } from '../../admin/context.ts'
 import { isDeletedGroup } from '../../admin/requests/groups.ts'
 import { adoptReaders, isAwaited, storedReaders } from '../backlogs/readers.ts'
-import type { Drain, DrainStep } from './step.ts'
+import type { Round } from './round.ts'
+import type { DrainStep } from './step.ts'
 
 const TOPICS_PER_REQUEST = 1_000
 
@@ -32,9 +33,9 @@ export function readersStep(broker: AdminContext): DrainStep {
   }
 }
 
-/** Resolves to the readers that another group knows. Rejects like `Drain.request`. */
+/** Resolves to the readers that another group knows. Rejects like `Round.request`. */
 export async function exchangeReaders(
-  drain: Drain,
+  drain: Round,
   target: string,
   own: readonly TopicGroups[],
   handsOver = false

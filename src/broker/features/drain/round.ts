@@ -2,11 +2,17 @@ import { getOrInsert } from '../../../platform/index.ts'
 import {
   compareText,
   type Discardable,
+  DRAINED_FROM,
+  encodeProperties,
   type GroupState,
   isFenced,
   javaHash,
   logicalQueuesOf,
+  MessageProperty,
+  type MessageQueue,
+  MessageSysFlag,
   ownerOfWaiting,
+  PROPERTIES_BYTES_MAX,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
@@ -27,8 +33,7 @@ import type { AdminContext } from '../../admin/context.ts'
 import { ownRecord, recordedGroups } from '../../cluster/registration/storedGroups.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { queryRoute } from '../assignment/routes.ts'
-import { encodeMoved } from './movedMessages.ts'
-import type { Destination, Drain } from './step.ts'
+import { encodeStored } from '../delivery/retryMessage.ts'
 
 /** Numbers that were moved to other groups, by kind. */
 export const MOVED = new ValueMap('drainBalance', NUMBER_VALUES)
@@ -39,13 +44,15 @@ const STEP_MS = 2_000
 /** Another group may take as long for a request as for its slowest commit, ms. */
 const COMMIT_MS_MAX = 60_000
 
-/** Implements `Drain`. */
-export class Round implements Drain {
+/** One round of a drain, at the leader. If a step rejects, the next round repeats it. */
+export class Round {
   readonly term: LeaderTerm
+  /** With `drained`, writes wait for `pending`, which must then not depend on other servers. */
   readonly state: GroupState
   /** The version of the group's record. */
   readonly version: number
   readonly isFenced: boolean
+  /** The cluster's other active groups, sorted. Never empty in `move`. */
   readonly targets: readonly string[]
   readonly #broker: AdminContext
   readonly #discard: string | undefined
@@ -74,6 +81,7 @@ export class Round implements Drain {
     return this.term.isActive && !isCancelled && nowMs < this.#untilMs
   }
 
+  /** Returns whether the operator gives up these items. */
   discards(kind: Discardable): boolean {
     return this.#discard?.split(',').includes(kind) === true
   }
@@ -82,17 +90,20 @@ export class Round implements Drain {
     this.#untilMs = null
   }
 
+  /** Returns the command that adds to the balance. Apply it before the next one of its kind. */
   moved(kind: string, count: number): Command {
     return MOVED.put(kind, (MOVED.get(this.#broker.store.tables, kind) ?? 0) + count)
   }
 
+  /** Resolves to null for an unknown topic. Rejects if no name server responds. */
   async route(topic: string): Promise<TopicRouteData | null> {
     const route = await getOrInsert(this.#routes, topic, () => queryRoute(this.#broker, topic))
     if (route === null) throw new Error(`no name server returns the route of ${topic}`)
     return route === 'unknown' ? null : route
   }
 
-  async destinationOf(queue: QueueRef, shardingKey?: string): Promise<Destination> {
+  /** Resolves to the queue that continues one of this group. Rejects if there is none. */
+  async destinationOf(queue: QueueRef, shardingKey?: string): Promise<Omit<MessageQueue, 'topic'>> {
     const { topic, queueId } = queue
     const route = await this.route(topic)
     const settings = this.#broker.topics.find(topic)
@@ -123,6 +134,7 @@ export class Round implements Drain {
     return pick(queues, shardingKey)
   }
 
+  /** Sends a signed request to a group's leader. Rejects unless the response is SUCCESS. */
   async request(brokerName: string, command: RemotingCommand): Promise<RemotingCommand> {
     this.term.throwIfEnded()
     const options = { signs: true, holdMs: COMMIT_MS_MAX }
@@ -131,6 +143,10 @@ export class Round implements Drain {
     throw new Error(`${brokerName} responds with code ${reply.code}: ${reply.remark ?? ''}`)
   }
 
+  /**
+   * Appends messages at another group, in order and to the queues that they name. They are one
+   * batch, and those that were in the last batch of that kind are skipped.
+   */
   async copy(brokerName: string, messages: readonly StoredMessage[], kind: string): Promise<void> {
     const { config, platform } = this.#broker
     const { deliveries } = platform.memory.shares
@@ -141,6 +157,21 @@ export class Round implements Drain {
     deliveries.forceAcquire(2 * body.length)
     await this.request(brokerName, command).finally(() => deliveries.release(2 * body.length))
   }
+}
+
+/** Encodes messages without what refers to other entries of this log. */
+export function encodeMoved(messages: readonly StoredMessage[]): Buffer {
+  const parts = messages.map(message => {
+    const properties = new Map(message.properties)
+    properties.delete(MessageProperty.INNER_MULTI_QUEUE_OFFSET)
+    let encoded = encodeProperties(properties)
+    // Without its mark, a copy is at worst a duplicate.
+    if (encoded.length > PROPERTIES_BYTES_MAX && properties.delete(DRAINED_FROM))
+      encoded = encodeProperties(properties)
+    const sysFlag = message.sysFlag & ~MessageSysFlag.transactionMask
+    return encodeStored({ ...message, sysFlag, preparedTransactionOffset: 0 }, encoded)
+  })
+  return Buffer.concat(parts)
 }
 
 /** Chooses as producers choose the queue of a sharding key. */

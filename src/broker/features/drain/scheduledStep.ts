@@ -15,7 +15,8 @@ import { readPending, relocatedTimerMessage } from '../pending/delivery.ts'
 import { recordMovedTimers, type TimerService } from '../timers/index.ts'
 import { DEFERRED_UNTIL } from './atomicSteps.ts'
 import { copyToDestinations } from './movedMessages.ts'
-import { batchesOf, type Drain, type DrainStep } from './step.ts'
+import type { Round } from './round.ts'
+import { batchesOf, type DrainStep } from './step.ts'
 
 const SCHEDULED = 'scheduled messages and retries'
 const TIMERS_PER_CLAIM = 256
@@ -46,7 +47,7 @@ export function scheduledStep(broker: AdminContext, timers: TimerService): Drain
 /** Moves as many of the claimed timers as fit into a batch. */
 async function moveTimers(
   broker: AdminContext,
-  drain: Drain,
+  drain: Round,
   service: TimerService,
   timers: readonly TimerRef[]
 ): Promise<void> {

@@ -1,7 +1,8 @@
-import { pause } from '../../../platform/index.ts'
+import { type Clock, pause } from '../../../platform/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
 import {
   type AppendRejection,
+  CLUSTER,
   type Command,
   type MessageInput,
   mandatory,
@@ -128,6 +129,18 @@ async function awaitOutcome(
       if (!message.topic.includes(':'))
         stats.put(message.topic, message.queueId, 1, storedBytes(message))
   return true
+}
+
+/** Waits for an entry that timed out. Rejects with NotLeaderError if the term ends first. */
+export async function untilApplied(term: LeaderTerm, clock: Clock): Promise<void> {
+  for (;;) {
+    try {
+      return await term.barrier(CLUSTER)
+    } catch (error) {
+      if (!(error instanceof StoreError)) throw error
+      await pause(clock, OUTCOME_POLL_MS)
+    }
+  }
 }
 
 async function execute(term: LeaderTerm, { commands, payer }: Mark): Promise<Outcome> {

@@ -1,6 +1,5 @@
-import { type Clock, KeyedMutex, pause } from '../../../platform/index.ts'
+import { type Clock, KeyedMutex } from '../../../platform/index.ts'
 import {
-  CLUSTER,
   type Command,
   type Payer,
   type PopQueueRef,
@@ -9,9 +8,7 @@ import {
   StoreError
 } from '../../../store/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-
-/** Retry interval for resolving an entry whose outcome is unknown, in ms. */
-const RESOLVE_RETRY_MS = 100
+import { untilApplied } from '../due/index.ts'
 
 export interface Position {
   readonly name: string
@@ -107,15 +104,7 @@ export class PopPositions {
 
   /** Waits until the outcome of a command that timed out is known. */
   async #resolveUnknown(positions: readonly Position[]): Promise<void> {
-    while (this.term.isActive) {
-      try {
-        await this.term.barrier(CLUSTER)
-        break
-      } catch (error) {
-        if (error instanceof StoreError && error.reason === 'stopped') break
-      }
-      await pause(this.#clock, RESOLVE_RETRY_MS)
-    }
+    await untilApplied(this.term, this.#clock).catch(() => {})
     this.#completed(positions)
   }
 }

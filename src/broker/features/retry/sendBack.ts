@@ -1,5 +1,5 @@
 import { redeliveryNeeds, topicNeed } from '../../../access/index.ts'
-import { type MemoryReservation, pause, reasonOf } from '../../../platform/index.ts'
+import { type MemoryReservation, reasonOf } from '../../../platform/index.ts'
 import {
   failureIn,
   isGroupTopic,
@@ -20,7 +20,7 @@ import {
   Version
 } from '../../../protocol/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
-import { CLUSTER, StoreError, TOPIC_NAME_BYTES_MAX } from '../../../store/index.ts'
+import { TOPIC_NAME_BYTES_MAX } from '../../../store/index.ts'
 import { type Caller, clientOf } from '../../core/caller.ts'
 import { awaitsDeletion, deletedTopicOf } from '../../core/deletedTopics.ts'
 import type { Handlers } from '../../core/handler.ts'
@@ -29,6 +29,7 @@ import { type AccountUsage, quotaResponse, untilReadable } from '../../core/mete
 import { withReservation } from '../../core/reserving.ts'
 import { messageRejection } from '../accounts/auth/index.ts'
 import type { DeliveryContext } from '../delivery/context.ts'
+import { untilApplied } from '../due/index.ts'
 import { earlierFailures, type Failed, FailedMessages, retryDelayLevel } from '../failed/index.ts'
 import { retryTopicsOfPop } from '../failed/retryNames.ts'
 import { abortFailure } from '../workers/abortedJobs.ts'
@@ -40,9 +41,6 @@ const RECONSUME_TIMES_MAX = 2 ** 31 - 2
 
 /** Retries of a message that may exceed a storage quota: as many as groups have by default. */
 const OVERDRAFT_RETRIES_MAX = 16
-
-/** Interval for polling an entry whose outcome is unknown, ms. */
-const OUTCOME_POLL_MS = 100
 
 interface SendBack extends Failed {
   readonly bytes: Buffer
@@ -221,19 +219,7 @@ async function putBack(
   const code = back.isKept ? ResponseCode.SERVICE_NOT_AVAILABLE : ResponseCode.SYSTEM_ERROR
   if (!outcome.stored && (!isRepeated || outcome.reason === 'notStarted'))
     return response(code, `message not stored: ${outcome.reason}`)
-  if (!outcome.stored) await untilApplied(term, broker)
+  if (!outcome.stored) await untilApplied(term, broker.platform.clock)
   copy.stored()
   return response(ResponseCode.SUCCESS)
-}
-
-/** Waits for an entry that timed out. Rejects with NotLeaderError if the term ends first. */
-async function untilApplied(term: LeaderTerm, { platform }: DeliveryContext): Promise<void> {
-  for (;;) {
-    try {
-      return await term.barrier(CLUSTER)
-    } catch (error) {
-      if (!(error instanceof StoreError)) throw error
-      await pause(platform.clock, OUTCOME_POLL_MS)
-    }
-  }
 }

@@ -23,7 +23,8 @@ import type { Caller } from '../../../core/handler.ts'
 import type { LeaderTerm } from '../../../core/leaderTerm.ts'
 import { unreadableError } from '../../deduplication/markers.ts'
 import { copyForTopic } from '../../pending/delivery.ts'
-import { encodeMoved, storeInEntries } from '../movedMessages.ts'
+import { storeInEntries } from '../movedMessages.ts'
+import { encodeMoved } from '../round.ts'
 
 /**
  * Returns the feature that takes over the topics of draining groups. Calls `onOffer` for a topic

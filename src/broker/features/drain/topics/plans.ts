@@ -19,7 +19,7 @@ import { retryTopicsOfPop } from '../../failed/retryNames.ts'
 import { unclaimedLiteMessages } from '../../lite/index.ts'
 import { isLinked } from '../atomicSteps.ts'
 import { isCreatedOnDemand } from '../movedMessages.ts'
-import type { Drain } from '../step.ts'
+import type { Round } from '../round.ts'
 import { isWritable, routesAt } from './routes.ts'
 
 /** A topic that needs another group. */
@@ -47,7 +47,7 @@ const MANUAL_REMEDY =
   'stop its producers until it is consumed, and make it read-only at this group (updateTopicPerm)'
 
 /** Plans the topics that have not moved. Rejects if a name server does not respond. */
-export async function plansOf(broker: AdminContext, drain: Drain): Promise<Plan[]> {
+export async function plansOf(broker: AdminContext, drain: Round): Promise<Plan[]> {
   const topics = [...broker.store.tables.topics.values()].filter(
     ({ topicName: name, successor }) =>
       successor === undefined &&
@@ -69,7 +69,7 @@ export async function plansOf(broker: AdminContext, drain: Drain): Promise<Plan[
 
 async function planOf(
   broker: AdminContext,
-  drain: Drain,
+  drain: Round,
   topic: TopicSettings,
   groups: string[]
 ): Promise<Plan | null> {
@@ -120,7 +120,7 @@ async function planOf(
 /** Clients sort a route by name, so only an adjacent group can take this one's place in it. */
 async function neighbourOf(
   broker: AdminContext,
-  { targets }: Drain,
+  { targets }: Round,
   topic: TopicSettings,
   route: TopicRouteData,
   listed: readonly QueueData[]
@@ -148,7 +148,7 @@ async function neighbourOf(
 }
 
 /** Returns whether a topic has messages for a future consumer group, which need their order. */
-export function isUnread(broker: AdminContext, drain: Drain, { topic, groups }: Plan): boolean {
+export function isUnread(broker: AdminContext, drain: Round, { topic, groups }: Plan): boolean {
   const { topicName, attributes } = topic
   if (groups.length > 0 || isCompacted(attributes) || drain.discards('ordered')) return false
   return (

@@ -19,11 +19,11 @@ import type { LeaderTerm } from '../../../core/leaderTerm.ts'
 import { readersOf } from '../../backlogs/readers.ts'
 import { Placements } from '../../clusterMetadata/placements.ts'
 import { unreadableError } from '../../deduplication/markers.ts'
+import { untilApplied } from '../../due/index.ts'
 import { isLinked } from '../atomicSteps.ts'
-import { encodeMoved } from '../movedMessages.ts'
 import { exchangeReaders } from '../readersStep.ts'
-import { Round } from '../round.ts'
-import { batchesOf, type Drain, type DrainStep } from '../step.ts'
+import { encodeMoved, Round } from '../round.ts'
+import { batchesOf, type DrainStep } from '../step.ts'
 import { backlogsOf, isUnread, type Plan, plansOf } from './plans.ts'
 import { awaitRoutes, isWritable, replaceInOrderConf, routesAt } from './routes.ts'
 
@@ -76,7 +76,7 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
     return isCompacted(attributes) && successor !== undefined
   }
 
-  async pending(drain: Drain): Promise<PendingItem[]> {
+  async pending(drain: Round): Promise<PendingItem[]> {
     const broker = this.#broker
     const plans =
       drain.state === 'drained' || drain.targets.length === 0 ? [] : await plansOf(broker, drain)
@@ -112,7 +112,7 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
     return pending
   }
 
-  async move(drain: Drain): Promise<void> {
+  async move(drain: Round): Promise<void> {
     const plans = await plansOf(this.#broker, drain)
     if (plans.some(({ obstacle }) => obstacle !== null)) return
     const ordered = plans.filter(({ isOrdered }) => isOrdered)
@@ -136,7 +136,7 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
 
   /** Sends ADOPT_TOPIC. Resolves to the end of the successor's log. */
   async #offer(
-    drain: Drain,
+    drain: Round,
     { topic, to, groups }: Pick<Plan, 'topic' | 'to' | 'groups'>,
     fields: { opens?: boolean; repeats?: number; replaces?: string }
   ): Promise<number> {
@@ -168,19 +168,16 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
   }
 
   /** Pauses all topics at once, because atomic steps may lead from one to another. */
-  async #handOver(drain: Drain, plans: readonly Plan[]): Promise<void> {
+  async #handOver(drain: Round, plans: readonly Plan[]): Promise<void> {
     const broker = this.#broker
-    const {
-      sendPauses,
-      platform: { clock }
-    } = broker
+    const { clock } = broker.platform
     const { term } = drain
     const names = plans.map(({ topic }) => topic.topicName)
     const pauseMs = backoffMs(this.#failedPauses++, PAUSE_MS, PAUSE_MS_MAX)
     const untilMs = clock.monotonicMs() + pauseMs
     // Two groups whose pauses have collided must not try again at the same time.
     this.#nextPauseMs = untilMs + pauseMs + broker.platform.random.below(pauseMs)
-    await sendPauses.during(names, async sends => {
+    await broker.sendPauses.during(names, async sends => {
       const positions = new Map<Plan, number>()
       // At least one of two groups that hand a topic to each other sees the other's pause.
       await forEachConcurrently(
@@ -213,14 +210,7 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
         })
       } catch (error) {
         // An entry that has timed out may still be committed, and no send may follow it.
-        while (
-          term.isActive &&
-          (await term.barrier(CLUSTER).then(
-            () => false,
-            () => true
-          ))
-        )
-          await pause(clock, POLL_MS)
+        await untilApplied(term, clock).catch(() => {})
         throw error
       }
       if (consumed.length > 0) this.#failedPauses = this.#nextPauseMs = 0
@@ -228,12 +218,10 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
   }
 
   /** Resolves to the plans without a backlog, whose topics have not changed. */
-  async #consumed(drain: Drain, plans: readonly Plan[]): Promise<Plan[]> {
+  async #consumed(drain: Round, plans: readonly Plan[]): Promise<Plan[]> {
     const broker = this.#broker
-    const readers = readersOf(
-      broker,
-      plans.map(({ topic }) => topic.topicName)
-    )
+    const names = plans.map(({ topic }) => topic.topicName)
+    const readers = readersOf(broker, names)
     const consumed: Plan[] = []
     for (const plan of plans) {
       const now = { ...plan, groups: [...readers.get(plan.topic.topicName)!] }
@@ -252,7 +240,7 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
     )
   }
 
-  #finishAll(drain: Drain): Promise<void> {
+  #finishAll(drain: Round): Promise<void> {
     const broker = this.#broker
     const { term } = drain
     return this.#finishing.run(async () => {
@@ -261,10 +249,8 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
       if (unfinished.length === 0) return
       // A deposed leader must not repeat a switch.
       await term.barrier(CLUSTER)
-      const readers = readersOf(
-        broker,
-        unfinished.map(({ topicName }) => topicName)
-      )
+      const names = unfinished.map(({ topicName }) => topicName)
+      const readers = readersOf(broker, names)
       await forEachConcurrently(unfinished, topic =>
         this.#switchRoute(drain, topic, [...readers.get(topic.topicName)!])
       )
@@ -281,13 +267,11 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
   }
 
   /** Gives this group's places in the route to the successor. No route may have both in them. */
-  async #switchRoute(drain: Drain, topic: TopicSettings, groups: readonly string[]): Promise<void> {
+  async #switchRoute(drain: Round, topic: TopicSettings, groups: readonly string[]): Promise<void> {
     const broker = this.#broker
-    const [name, self, to] = [
-      topic.topicName,
-      broker.config.settings.brokerName,
-      topic.successor!.brokerName
-    ]
+    const name = topic.topicName
+    const self = broker.config.settings.brokerName
+    const to = topic.successor!.brokerName
     const countOf = (group: string, queues: readonly QueueData[]): number =>
       queues.filter(each => each.brokerName === group && isWritable(each)).length
     const plan = { topic, to, groups }
@@ -320,7 +304,7 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
 
   /** Copies last values and tombstones. Resolves to false if the round's time is over first. */
   async #copyValues(
-    drain: Drain,
+    drain: Round,
     { topicName: topic, successor }: TopicSettings
   ): Promise<boolean> {
     const { store } = this.#broker
