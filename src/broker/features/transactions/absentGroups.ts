@@ -1,9 +1,17 @@
-import type { Clock, Timer } from '../../../platform/index.ts'
+import { type Clock, getOrInsert, type Timer } from '../../../platform/index.ts'
 import { DueQueue } from '../due/index.ts'
 import type { CheckTarget } from './checkProducers.ts'
 
 /** Interval for polling whether producers have reconnected, in ms. */
 const POLL_INTERVAL_MS = 500
+
+interface Callbacks {
+  /** Returns the log time, ms. */
+  timeMs(): number
+  hasProducer(target: CheckTarget): boolean
+  /** Called for each transaction that is due again. */
+  release(physicalOffset: number): void
+}
 
 /**
  * Transactions whose group has no producer for their topic connected to this node. They are not
@@ -12,30 +20,13 @@ const POLL_INTERVAL_MS = 500
  */
 export class OfflineProducerGroups {
   readonly #clock: Pick<Clock, 'every'>
-  readonly #timeMs: () => number
-  readonly #hasProducer: (target: CheckTarget) => boolean
-  readonly #release: (physicalOffset: number) => void
-  readonly #released: () => void
+  readonly #callbacks: Callbacks
   readonly #groups = new Map<string, { target: CheckTarget; waiting: DueQueue }>()
   #timer: Timer | null = null
 
-  constructor(
-    clock: Pick<Clock, 'every'>,
-    callbacks: {
-      /** Returns the log time, ms. */
-      timeMs: () => number
-      hasProducer: (target: CheckTarget) => boolean
-      /** Called for each transaction that is due again. */
-      release: (physicalOffset: number) => void
-      /** Called after some were released. */
-      released: () => void
-    }
-  ) {
+  constructor(clock: Pick<Clock, 'every'>, callbacks: Callbacks) {
     this.#clock = clock
-    this.#timeMs = callbacks.timeMs
-    this.#hasProducer = callbacks.hasProducer
-    this.#release = callbacks.release
-    this.#released = callbacks.released
+    this.#callbacks = callbacks
   }
 
   has(target: CheckTarget): boolean {
@@ -46,12 +37,8 @@ export class OfflineProducerGroups {
   add(half: CheckTarget, physicalOffset: number, untilMs: number): void {
     const { group, realTopic, sentBy, sentFor } = half
     const target = { group, realTopic, sentBy, sentFor }
-    let waiting = this.#groups.get(keyOf(target))?.waiting
-    if (waiting === undefined) {
-      waiting = new DueQueue()
-      this.#groups.set(keyOf(target), { target, waiting })
-    }
-    waiting.add(untilMs, physicalOffset)
+    const create = () => ({ target, waiting: new DueQueue() })
+    getOrInsert(this.#groups, keyOf(target), create).waiting.add(untilMs, physicalOffset)
     this.#timer ??= this.#clock.every(POLL_INTERVAL_MS, () => this.#poll())
   }
 
@@ -62,21 +49,14 @@ export class OfflineProducerGroups {
   }
 
   #poll(): void {
-    const nowMs = this.#timeMs()
-    let any = false
+    const { timeMs, hasProducer, release } = this.#callbacks
+    const nowMs = timeMs()
     for (const [key, { target, waiting }] of this.#groups) {
-      const untilMs = this.#hasProducer(target) ? Number.POSITIVE_INFINITY : nowMs
-      while (waiting.size > 0 && waiting.nextDueMs <= untilMs) {
-        this.#release(waiting.take()!)
-        any = true
-      }
+      const untilMs = hasProducer(target) ? Number.POSITIVE_INFINITY : nowMs
+      while (waiting.size > 0 && waiting.nextDueMs <= untilMs) release(waiting.take()!)
       if (waiting.size === 0) this.#groups.delete(key)
     }
-    if (this.#groups.size === 0) {
-      this.#timer?.cancel()
-      this.#timer = null
-    }
-    if (any) this.#released()
+    if (this.#groups.size === 0) this.clear()
   }
 }
 

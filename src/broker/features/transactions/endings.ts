@@ -1,12 +1,9 @@
 import { KeyedMutex, pause } from '../../../platform/index.ts'
 import { type AppendRejection, CLUSTER, type MessageInput } from '../../../store/index.ts'
-import { storeOnce } from '../due/index.ts'
+import { type DueContext, storeOnce } from '../due/index.ts'
 import type { ForwardingContext } from '../forwarding/context.ts'
 
-type Needs = Pick<
-  ForwardingContext,
-  'platform' | 'logger' | 'config' | 'store' | 'term' | 'topics' | 'sendPauses' | 'stats'
->
+type Needs = DueContext & Pick<ForwardingContext, 'config' | 'term'>
 
 /** Pause between attempts while the log is busy, ms. */
 const BUSY_PAUSE_MS = 20

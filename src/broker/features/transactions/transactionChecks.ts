@@ -6,6 +6,7 @@ import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { newTopic } from '../../metadata/topics/index.ts'
 import { AT_ONCE, DueQueue, DueWork } from '../due/index.ts'
 import type { ForwardingContext } from '../forwarding/context.ts'
+import type { ScheduleContext } from '../pending/context.ts'
 import { OfflineProducerGroups } from './absentGroups.ts'
 import { CheckProducers, checkCommand } from './checkProducers.ts'
 import type { TransactionCloser } from './endings.ts'
@@ -16,19 +17,7 @@ import { abandonedMessage, type HalfMessage, readHalf } from './halfMessage.ts'
  * minutes to accept checks again, and the Python client up to ten.
  */
 const GRPC_RECONNECT_MS = 11 * 60_000
-type Needs = Pick<
-  ForwardingContext,
-  | 'platform'
-  | 'logger'
-  | 'config'
-  | 'store'
-  | 'producers'
-  | 'topics'
-  | 'sendPauses'
-  | 'stats'
-  | 'gate'
-  | 'storeHost'
->
+type Needs = ScheduleContext & Pick<ForwardingContext, 'producers' | 'gate'>
 
 const MS_PER_HOUR = 3_600_000
 /** Maximum number of checks in one entry. */
@@ -88,8 +77,10 @@ export class TransactionChecks {
     this.#absent = new OfflineProducerGroups(term, {
       timeMs: () => store.raft.timeMs(),
       hasProducer: half => this.#producers.hasProducer(half),
-      release: physicalOffset => this.#due.add(store.raft.timeMs(), physicalOffset),
-      released: () => this.#arm()
+      release: physicalOffset => {
+        this.#checkAfter(0, physicalOffset)
+        this.#arm()
+      }
     })
     term.onApplied('transactions', ({ transactions }) => this.#opened(transactions))
     const { transactionTimeOut, forwardHoldMillis, forwardTimeoutMillis } = config.values
@@ -101,7 +92,7 @@ export class TransactionChecks {
       timeMs: () => store.raft.timeMs(),
       sleepMsMax: SLEEP_MS_MAX,
       flightsMax: 1,
-      round: () => this.#round(term.signal)
+      round: () => this.#round()
     })
     this.refill()
   }
@@ -122,8 +113,8 @@ export class TransactionChecks {
   }
 
   async #ensureTopic(topic: string): Promise<void> {
-    if (this.#broker.topics.find(topic) === undefined)
-      await this.#broker.topics.ensure(newTopic(topic, 1))
+    const { topics } = this.#broker
+    if (topics.find(topic) === undefined) await topics.ensure(newTopic(topic, 1))
   }
 
   /** Recomputes all due times. */
@@ -163,29 +154,31 @@ export class TransactionChecks {
     return Math.min(fromMs + waitMs, this.#expiryMs(transaction))
   }
 
+  #checkAfter(delayMs: number, physicalOffset: number): void {
+    this.#due.add(this.#broker.store.raft.timeMs() + delayMs, physicalOffset)
+  }
+
   #arm(): void {
     this.#work.wakeAt(this.#due.nextDueMs)
   }
 
-  async #round(signal: AbortSignal): Promise<number> {
+  async #round(): Promise<number> {
     if (this.#broker.store.raft.timeMs() < this.#notBeforeMs) return this.#notBeforeMs
     try {
-      const { checks, abandoned, more } = await this.#takeDue(signal)
-      await Promise.all(abandoned.map(half => this.#tryToAbandon(half, signal)))
-      signal.throwIfAborted()
-      if (checks.length > 0) await this.#sendChecks(checks, signal)
+      const { checks, abandoned, more } = await this.#takeDue()
+      await Promise.all(abandoned.map(half => this.#tryToAbandon(half)))
+      this.#term.signal.throwIfAborted()
+      if (checks.length > 0) await this.#sendChecks(checks)
       return more ? AT_ONCE : this.#due.nextDueMs
     } catch (error) {
       // Transactions that were taken from the queue are still due.
-      if (!signal.aborted) this.refill()
+      if (!this.#term.signal.aborted) this.refill()
       throw error
     }
   }
 
   /** Takes due transactions up to the limits. `more`: others may be due. */
-  async #takeDue(
-    signal: AbortSignal
-  ): Promise<{ checks: DueCheck[]; abandoned: HalfMessage[]; more: boolean }> {
+  async #takeDue(): Promise<{ checks: DueCheck[]; abandoned: HalfMessage[]; more: boolean }> {
     const { store, config } = this.#broker
     const checks: DueCheck[] = []
     const abandoned: HalfMessage[] = []
@@ -202,10 +195,10 @@ export class TransactionChecks {
         continue
       }
       const stored = await store.lookups.messageAt(physicalOffset)
-      signal.throwIfAborted()
+      this.#term.signal.throwIfAborted()
       const half = stored === null ? null : readHalf(stored)
       if (half === null) {
-        await this.#unreadable(physicalOffset, signal)
+        await this.#unreadable(physicalOffset)
         continue
       }
       bytes += half.bytes.length
@@ -233,12 +226,12 @@ export class TransactionChecks {
    * Handles a half message that is damaged and will be repaired, or that was deleted and can never
    * be committed.
    */
-  async #unreadable(physicalOffset: number, signal: AbortSignal): Promise<void> {
+  async #unreadable(physicalOffset: number): Promise<void> {
     const { store, logger } = this.#broker
     const position = store.tables.transactions.get(physicalOffset)?.copyPosition ?? physicalOffset
     if (position >= store.runtime().logStartPosition && !store.lookups.isDeleted(position)) {
       logger.warn('LMQ3069: A half message cannot be read; retrying later', { physicalOffset })
-      this.#due.add(this.#broker.store.raft.timeMs() + SLEEP_MS_MAX, physicalOffset)
+      this.#checkAfter(SLEEP_MS_MAX, physicalOffset)
       return
     }
     logger.error('LMQ3070: Transaction dropped: its half message was deleted from the log', {
@@ -246,18 +239,18 @@ export class TransactionChecks {
     })
     store.losses.report({ cause: 'dropped', topic: '', groups: [], messages: 1 })
     await this.#endings.exclusively(physicalOffset, async () => {
-      if (!signal.aborted) await this.#endings.close(physicalOffset, null)
+      if (!this.#term.signal.aborted) await this.#endings.close(physicalOffset, null)
     })
   }
 
   /** Counts the checks, then sends those whose transactions are still unresolved. */
-  async #sendChecks(due: readonly DueCheck[], signal: AbortSignal): Promise<void> {
+  async #sendChecks(due: readonly DueCheck[]): Promise<void> {
     const { store, config } = this.#broker
     const query: (DueCheck & { producer: Connection })[] = []
     for (const check of due) {
       const producer = this.#producers.choose(check.half)
       if (producer !== null) query.push({ ...check, producer })
-      else this.#due.add(this.#broker.store.raft.timeMs() + RETRY_MS, check.half.physicalOffset)
+      else this.#checkAfter(RETRY_MS, check.half.physicalOffset)
     }
     if (query.length === 0) return
     const checks = query.map(({ half, times }) => ({
@@ -266,7 +259,7 @@ export class TransactionChecks {
     }))
     const senders = query.map(({ half }) => ({ account: half.sentFor || half.sentBy }))
     await this.#term.execute({ type: 'checkTransactions', checks }, senders)
-    signal.throwIfAborted()
+    this.#term.signal.throwIfAborted()
     for (const { half, times, producer } of query) {
       const { physicalOffset } = half
       const transaction = store.tables.transactions.get(physicalOffset)
@@ -281,36 +274,36 @@ export class TransactionChecks {
   }
 
   /** Abandons a transaction. If that fails, it becomes due again later, and the others continue. */
-  async #tryToAbandon(half: HalfMessage, signal: AbortSignal): Promise<void> {
+  async #tryToAbandon(half: HalfMessage): Promise<void> {
     try {
-      await this.#abandon(half, signal)
+      await this.#abandon(half)
     } catch (error) {
-      if (signal.aborted) return
+      if (this.#term.signal.aborted) return
       const { physicalOffset } = half
       this.#broker.logger.warn('LMQ3071: Failed to abandon a transaction; retrying later', {
         group: half.group,
         topic: half.realTopic,
         reason: reasonOf(error)
       })
-      this.#due.add(this.#broker.store.raft.timeMs() + SLEEP_MS_MAX, physicalOffset)
+      this.#checkAfter(SLEEP_MS_MAX, physicalOffset)
     }
   }
 
   /** Stores a copy for operators and closes the transaction. */
-  async #abandon(half: HalfMessage, signal: AbortSignal): Promise<void> {
+  async #abandon(half: HalfMessage): Promise<void> {
     const { store, storeHost } = this.#broker
     const { physicalOffset } = half
     await this.#ensureTopic(SystemTopic.TRANS_CHECK_MAX_TIME)
     await this.#endings.exclusively(physicalOffset, async () => {
       const transaction = store.tables.transactions.get(physicalOffset)
-      if (transaction === undefined || signal.aborted) return
+      if (transaction === undefined || this.#term.signal.aborted) return
       const copy = abandonedMessage(half, storeHost, transaction.checks)
       const ending = await this.#endings.close(physicalOffset, copy)
       if (ending === 'ended') {
         const { group, realTopic: topic } = half
         store.losses.report({ cause: 'transaction', topic, groups: [group], messages: 1 })
-      } else if (ending !== 'notInDoubt' && !signal.aborted)
-        this.#due.add(this.#broker.store.raft.timeMs() + SLEEP_MS_MAX, physicalOffset)
+      } else if (ending !== 'notInDoubt' && !this.#term.signal.aborted)
+        this.#checkAfter(SLEEP_MS_MAX, physicalOffset)
     })
   }
 }
