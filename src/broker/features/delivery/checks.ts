@@ -12,6 +12,7 @@ import {
   type GroupSettings,
   liteParentOf,
   POP_MESSAGES_MAX,
+  type PopQueueRef,
   TOPIC_NAME_BYTES_MAX,
   type TopicSettings
 } from '../../../store/index.ts'
@@ -30,18 +31,12 @@ import type { PopRequest } from './popRequest.ts'
 
 type Needs = Pick<DeliveryContext, 'config' | 'topics' | 'groups' | 'filters'>
 
-interface ReadRequest {
-  readonly group: string
-  readonly topic: string
-  readonly queueId: number
-}
-
 /**
  * Runs the checks that PEEK, NOTIFICATION and POLLING_INFO also need, in RocketMQ's order. Returns
  * the topic, or the rejection.
  */
 export function checkRead(
-  read: ReadRequest,
+  read: PopQueueRef,
   broker: Pick<DeliveryContext, 'config' | 'topics' | 'groups'>,
   remoteAddress: string,
   verb = 'peeking'
@@ -52,26 +47,8 @@ export function checkRead(
       ResponseCode.NO_PERMISSION,
       `the broker[${config.settings.publicHost}] ${verb} message is forbidden`
     )
-  return checkTopic(read, topics.find(read.topic), remoteAddress) ?? checkGroup()
-
-  function checkGroup(): RemotingCommand | TopicSettings {
-    const group = groups.findOrDefault(read.group)
-    if (group === undefined)
-      return response(
-        ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST,
-        `subscription group [${read.group}] does not exist`
-      )
-    if (!group.consumeEnable)
-      return response(ResponseCode.NO_PERMISSION, `subscription group no permission, ${read.group}`)
-    return topics.find(read.topic)!
-  }
-}
-
-function checkTopic(
-  { topic: name, queueId }: ReadRequest,
-  topic: TopicSettings | undefined,
-  remoteAddress: string
-): RemotingCommand | null {
+  const { topic: name, queueId } = read
+  const topic = topics.find(name)
   if (topic === undefined)
     return response(ResponseCode.TOPIC_NOT_EXIST, `topic[${name}] not exist, apply first please!`)
   if ((topic.perm & TopicPerm.read) === 0)
@@ -81,7 +58,15 @@ function checkTopic(
       ResponseCode.INVALID_PARAMETER,
       `queueId[${queueId}] is illegal, topic:[${name}] topicConfig.readQueueNums:[${topic.readQueueNums}] consumer:[${remoteAddress}]`
     )
-  return null
+  const group = groups.findOrDefault(read.group)
+  if (group === undefined)
+    return response(
+      ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST,
+      `subscription group [${read.group}] does not exist`
+    )
+  if (!group.consumeEnable)
+    return response(ResponseCode.NO_PERMISSION, `subscription group no permission, ${read.group}`)
+  return topic
 }
 
 /**
@@ -145,7 +130,7 @@ export function liteReadProblem(
 
 /** Rejects a read by which a lite group would bypass its subscriptions. */
 export function checkLiteGroup(
-  { group, topic }: ReadRequest,
+  { group, topic }: PopQueueRef,
   { groups, topics }: Pick<DeliveryContext, 'topics' | 'groups'>
 ): RemotingCommand | null {
   const problem = liteReadProblem(groups.find(group), topic, topics)

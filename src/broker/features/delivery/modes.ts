@@ -48,11 +48,8 @@ export class DeliveryModes {
   async queueOf(
     request: RequestOf<'ACK_MESSAGE' | 'CHANGE_MESSAGE_INVISIBLETIME'>
   ): Promise<PopQueueRef> {
-    const named = {
-      group: request.header.consumerGroup,
-      topic: request.header.topic,
-      queueId: request.header.queueId
-    }
+    const { consumerGroup: group, topic, queueId } = request.header
+    const named = { group, topic, queueId }
     for (const mode of this.all) {
       const queue = await mode.subQueues?.queueOf(request, named)
       if (queue) return queue

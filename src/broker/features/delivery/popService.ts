@@ -34,6 +34,7 @@ import { RetryLimits } from './retryLimits.ts'
 const POPPING_MS = 10_000
 /** Time for which a pop that does not poll may wait for memory, ms. Clients allow 3 s or more. */
 const MEMORY_WAIT_MS = 2_000
+const NO_USAGE = new QuotaUsage()
 
 /**
  * Handles the requests of POP (5.x), which delivers individual messages to any member of a group
@@ -47,7 +48,6 @@ export class PopService implements Feature<DeliveryContext> {
   readonly #running = new QuotaUsage()
   readonly #retryLimits: RetryLimits
   readonly #filterLimit: FairLimit
-  #filterUsage = new QuotaUsage()
   readonly polls: PopPolls
   /** Gateways that have messages in flight. */
   readonly gateways: Gateways
@@ -59,7 +59,7 @@ export class PopService implements Feature<DeliveryContext> {
       name: 'filters of members that pop',
       memory: { unitBytes: 2, isForConsumers: true },
       ownedBy: 'group',
-      usage: () => this.#filterUsage
+      usage: () => broker.term.find(GroupFilters)?.usage ?? NO_USAGE
     })
     this.polls = new PopPolls(broker, pop => this.#resume(pop))
     this.gateways = new Gateways(broker, gateway => {
@@ -94,10 +94,7 @@ export class PopService implements Feature<DeliveryContext> {
 
   lead(term: LeaderTerm): void {
     this.polls.lead(term)
-    this.#filterUsage = term.hold(new GroupFilters(this.#broker, term, this.#filterLimit)).usage
-    term.onEnd(() => {
-      this.#filterUsage = new QuotaUsage()
-    })
+    term.hold(new GroupFilters(this.#broker, term, this.#filterLimit))
     const known = this.#broker.modes.all.flatMap(mode => [
       ...(mode.gatewayLeases?.gateways() ?? [])
     ])

@@ -4,7 +4,12 @@ import {
   type RemotingCommand,
   type StoredMessage
 } from '../../../protocol/index.ts'
-import { isStatic, type PopQueueRef } from '../../../store/index.ts'
+import {
+  isStatic,
+  type PopQueueRef,
+  type QueueRef,
+  type TimePrecision
+} from '../../../store/index.ts'
 import type { Yielder } from '../../core/largeResponses.ts'
 import { isPreSubscribed } from '../../metadata/groups/index.ts'
 import { changePrefetched } from '../workers/pullers.ts'
@@ -42,7 +47,7 @@ export abstract class QueueProgress implements GroupProgress {
     times: LagTimes = 'local'
   ): Promise<Lag> {
     const { store, stats, topics } = this.broker
-    const { tables, queues, lookups } = store
+    const { tables, queues } = store
     const lag = noLag()
     const settings = topics.find(topic)
     if (settings === undefined) return lag
@@ -65,14 +70,7 @@ export abstract class QueueProgress implements GroupProgress {
       const delivered = stats.pulledOffset(group, topic, queueId, { consumed, end })
       const oldest = Math.min(consumed, Math.max(first, tables.pops.oldestOffset(queue)))
       lag.inFlight += queues.count(topic, queueId, consumed, delivered) + popped
-      const storedMs = async (offset: number): Promise<number> => {
-        const timeMs = offset < end ? await lookups.storeTimeAt(topic, queueId, offset, times) : -1
-        return timeMs > 0 ? timeMs : Number.POSITIVE_INFINITY
-      }
-      const sinceMs = await storedMs(oldest)
-      lag.sinceMs = Math.min(lag.sinceMs, sinceMs)
-      const unreadMs = delivered === oldest ? sinceMs : await storedMs(delivered)
-      lag.unreadSinceMs = Math.min(lag.unreadSinceMs, unreadMs)
+      await addAges(lag, store, queue, { oldest, delivered, end }, times)
     }
     return lag
   }
@@ -173,6 +171,24 @@ export abstract class QueueProgress implements GroupProgress {
     if (pulled <= offset) return { state: 'QUEUED' }
     return { state: 'FETCHED', clientId: clientId ?? '', isBlocking: clientId !== null }
   }
+}
+
+/** Adds the store times of a queue's oldest open message, and of its first undelivered one. */
+export async function addAges(
+  lag: Lag,
+  { lookups }: DeliveryContext['store'],
+  { topic, queueId }: QueueRef,
+  { oldest, delivered, end }: Record<'oldest' | 'delivered' | 'end', number>,
+  times: TimePrecision
+): Promise<void> {
+  const storedMs = async (offset: number): Promise<number> => {
+    const timeMs = offset < end ? await lookups.storeTimeAt(topic, queueId, offset, times) : -1
+    return timeMs > 0 ? timeMs : Number.POSITIVE_INFINITY
+  }
+  const sinceMs = await storedMs(oldest)
+  const unreadMs = delivered === oldest ? sinceMs : await storedMs(delivered)
+  lag.sinceMs = Math.min(lag.sinceMs, sinceMs)
+  lag.unreadSinceMs = Math.min(lag.unreadSinceMs, unreadMs)
 }
 
 /** Writes the offsets of a reset to the log. That also voids the group's ordered deliveries. */

@@ -75,7 +75,6 @@ export interface Failed extends Attempts {
 /** A retry or dead letter. The caller appends it with whatever ends the delivery. */
 export interface FailedCopy {
   readonly input: MessageInput
-  readonly isDead: boolean
   /** Counts it in the statistics, once it is stored. */
   stored(): void
 }
@@ -153,7 +152,7 @@ export class FailedMessages {
       if (!popRetry) stats.sentBack(origin, group, sent)
       if (isDead) stats.sentToDeadLetters(origin, group, owner)
     }
-    return { input, isDead, stored }
+    return { input, stored }
   }
 
   #check(

@@ -28,7 +28,6 @@ import { shortName } from '../../core/shortName.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import { checkRead } from '../delivery/checks.ts'
 import { firstOffset } from '../delivery/firstOffset.ts'
-import type { PopHolds } from '../delivery/holds.ts'
 import type { PopPolls } from '../delivery/polls.ts'
 import { POLL_CHECK_MS, type PopRequest } from '../delivery/popRequest.ts'
 import { remainingRetryTopic } from '../delivery/remainingRetries.ts'
@@ -44,17 +43,7 @@ import { topicLog } from './topicLog.ts'
 
 type Needs = Pick<
   ConsumeContext,
-  | 'platform'
-  | 'logger'
-  | 'config'
-  | 'store'
-  | 'topics'
-  | 'groups'
-  | 'limits'
-  | 'stats'
-  | 'quotas'
-  | 'gate'
-  | 'storeHost'
+  'platform' | 'logger' | 'config' | 'store' | 'topics' | 'groups' | 'stats' | 'quotas' | 'gate'
 >
 
 /**
@@ -86,8 +75,7 @@ export class KeyDispatcherPool {
   readonly #broker: Needs
   readonly #term: LeaderTerm
   readonly #limit: FairLimit
-  readonly #notifications: PopHolds
-  readonly #resume: PopPolls['resume']
+  readonly #shared: PopPolls
   readonly #polls: LongPolls<PopRequest>
   /** Callbacks that cancel each held pop. */
   readonly #cancels = new Map<PopRequest, () => void>()
@@ -101,19 +89,13 @@ export class KeyDispatcherPool {
   #count = 0
 
   /** `limit` bounds the keys with open messages. */
-  constructor(
-    broker: Needs,
-    term: LeaderTerm,
-    { quota, notifications, resume }: PopPolls,
-    limit: FairLimit
-  ) {
+  constructor(broker: Needs, term: LeaderTerm, shared: PopPolls, limit: FairLimit) {
     const { store, platform } = broker
     this.#broker = broker
     this.#term = term
     this.#limit = limit
-    this.#notifications = notifications
-    this.#resume = resume
-    this.#polls = new LongPolls(platform.clock, store, quota, {
+    this.#shared = shared
+    this.#polls = new LongPolls(platform.clock, store, shared.quota, {
       checkIntervalMs: POLL_CHECK_MS,
       isOver: (pop, nowMs) => pop.isOver(nowMs),
       onRemoved: pop => this.#cancels.get(pop)?.(),
@@ -161,10 +143,9 @@ export class KeyDispatcherPool {
   async runWith(
     topic: string,
     group: string,
-    failure: Failure | null,
+    failure: Failure,
     operationOf: (kept: Failure | undefined) => Operation
   ): Promise<boolean> {
-    if (failure === null) return await this.run(topic, group, operationOf(undefined))
     const usage = this.#broker.store.tables.keyed.failureUsage
     const pending = this.#pendingFailureBytes
     const bytes = failureBytes(failure)
@@ -227,7 +208,7 @@ export class KeyDispatcherPool {
         pop.memory.finish(response)
         if (connection.closed) return
         // The new pass waits for memory.
-        if (isDenied) this.#resume(pop)
+        if (isDenied) this.#shared.resume(pop)
         else connection.respond(pop, response)
       }
       const request: KeyedPop = {
@@ -403,7 +384,7 @@ export class KeyDispatcherPool {
           .finally(() => memory.release())
       },
       deadLetter: (stored, failures, failure) => this.#deadLetter(stored, group, failures, failure),
-      changed: () => this.#notifications.wakeAll(topic, group),
+      changed: () => this.#shared.notifications.wakeAll(topic, group),
       warn
     }
   }

@@ -44,11 +44,7 @@ import type {
 import type { PopPolls } from '../delivery/polls.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import { storeOffsets, wallMsOf } from '../delivery/queueProgress.ts'
-import {
-  remainingRetryTopic,
-  type TakeRetries,
-  type UnorderedRetries
-} from '../delivery/remainingRetries.ts'
+import { remainingRetryTopic, type UnorderedRetries } from '../delivery/remainingRetries.ts'
 import { changedResponse, notInFlightResponse } from '../delivery/responses.ts'
 import { keyHandlers } from './admin.ts'
 import { blockerOf, CHANGEOVER_POLL_MS, hasRetries } from './changeover.ts'
@@ -71,8 +67,7 @@ const KEYS_MAX = 500_000
 export class KeyedMode implements DeliveryMode, Feature<DeliveryContext> {
   readonly #broker: DeliveryContext
   readonly #polls: PopPolls
-  readonly #takeRetries: TakeRetries
-  readonly #checkPullRetries: (group: string) => void
+  readonly #unordered: UnorderedRetries
   readonly #retries: KeyedRetries
   readonly #limit: FairLimit
   readonly blockingRetries = this
@@ -84,8 +79,7 @@ export class KeyedMode implements DeliveryMode, Feature<DeliveryContext> {
   constructor(broker: DeliveryContext, polls: PopPolls, unordered: UnorderedRetries) {
     this.#broker = broker
     this.#polls = polls
-    this.#takeRetries = unordered.takeRetries
-    this.#checkPullRetries = unordered.checkPullRetries
+    this.#unordered = unordered
     this.#retries = new KeyedRetries(broker)
     this.#limit = broker.limits.add({
       name: 'keys with open messages',
@@ -168,7 +162,7 @@ export class KeyedMode implements DeliveryMode, Feature<DeliveryContext> {
   async take(pop: PopRequest): Promise<RemotingCommand | null> {
     if (!pop.order && pop.gateway !== undefined)
       return response(ResponseCode.INVALID_PARAMETER, `${pop.topic} orders by key: pop it in order`)
-    const retried = this.#startTransfer(pop) ? null : await this.#takeRetries(pop)
+    const retried = this.#startTransfer(pop) ? null : await this.#unordered.takeRetries(pop)
     return retried ?? (await this.#dispatchers.pop(pop))
   }
 
@@ -176,7 +170,7 @@ export class KeyedMode implements DeliveryMode, Feature<DeliveryContext> {
   #startTransfer(pop: { topic: string; group: string; pullsRetries?: boolean }): boolean {
     const { topic, group } = pop
     if (!this.serves(topic, group)) return false
-    if (pop.pullsRetries !== true) this.#checkPullRetries(group)
+    if (pop.pullsRetries !== true) this.#unordered.checkPullRetries(group)
     if (remainingRetryTopic(this.#broker, topic, group) === undefined) return true
     this.#retries.transfer(topic, group).catch((error: unknown) => {
       // The next pop tries again.

@@ -1,4 +1,4 @@
-import { type Clock, pause, reasonOf } from '../../../platform/index.ts'
+import { pause, reasonOf } from '../../../platform/index.ts'
 import { liteTopicOf } from '../../../protocol/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
 import { CLUSTER, hasClients, type LightQueue, type Loss } from '../../../store/index.ts'
@@ -37,20 +37,18 @@ interface Lifetime {
  */
 export class LiteExpiry {
   readonly #broker: Needs
-  readonly #clock: Clock
   readonly #subscriptions: LiteSubscriptions
   readonly #subscribers: () => Subscribers
   #startedMs = 0
 
   constructor(broker: Needs, subscriptions: LiteSubscriptions, subscribers: () => Subscribers) {
     this.#broker = broker
-    this.#clock = broker.platform.clock
     this.#subscriptions = subscriptions
     this.#subscribers = subscribers
   }
 
   lead(term: LeaderTerm): void {
-    this.#startedMs = this.#clock.monotonicMs()
+    this.#startedMs = this.#broker.platform.clock.monotonicMs()
     term.periodic(CHECK_MS, () => this.#check(term))
   }
 
@@ -93,7 +91,7 @@ export class LiteExpiry {
           lost.push({ cause: 'noGroup', topic, groups: [], messages: maxOffset - minOffset })
       }
       if (drops.length >= DROPS_MAX) await flush()
-      if (++scanned % SLICE === 0) await pause(this.#clock, PAUSE_MS)
+      if (++scanned % SLICE === 0) await pause(this.#broker.platform.clock, PAUSE_MS)
       if (!term.isActive) return
     }
     await flush()
@@ -119,7 +117,7 @@ export class LiteExpiry {
   }
 
   async #expireSubscriptions(term: LeaderTerm): Promise<void> {
-    const beforeMs = this.#clock.monotonicMs() - SUBSCRIPTION_TIMEOUT_MS
+    const beforeMs = this.#broker.platform.clock.monotonicMs() - SUBSCRIPTION_TIMEOUT_MS
     for (const { group, id } of [...this.#broker.store.tables.light.clients()]) {
       const seenMs = this.#subscribers().find(group, id)?.seenMs ?? 0
       // A new leader has seen no renewals from before its term.

@@ -233,15 +233,13 @@ async function groupInfo(
     totalLagCount += count
     lags.push({ queue, count })
   }
+  const top = () =>
+    Promise.all(lags.slice(0, topK).map(({ queue, count }) => lagOf(queue, count, broker)))
   lags.sort((a, b) => b.count - a.count)
-  const lagCountTopK = await Promise.all(
-    lags.slice(0, topK).map(({ queue, count }) => lagOf(queue, count, broker))
-  )
+  const lagCountTopK = await top()
   // The lite topics that have been idle longest most likely have the oldest messages.
   lags.sort((a, b) => a.queue.storedS - b.queue.storedS)
-  const lagTimestampTopK = await Promise.all(
-    lags.slice(0, topK).map(({ queue, count }) => lagOf(queue, count, broker))
-  )
+  const lagTimestampTopK = await top()
   lagTimestampTopK.sort((a, b) => a.earliestUnconsumedTimestamp - b.earliestUnconsumedTimestamp)
   return responseTo(
     request,
@@ -261,12 +259,8 @@ async function lagOf(
   lagCount: number,
   { store }: DeliveryContext
 ): Promise<LiteLag> {
-  const offset = store.queues.advance(
-    queue.name,
-    0,
-    store.queues.maxOffset(queue.name, 0),
-    -lagCount
-  )
+  const end = store.queues.maxOffset(queue.name, 0)
+  const offset = store.queues.advance(queue.name, 0, end, -lagCount)
   return {
     liteTopic: liteTopicOf(queue.name)?.liteTopic ?? queue.name,
     lagCount,
@@ -282,33 +276,20 @@ async function topicLag(
   const name = lightQueueOf(body.parentTopic, liteTopic)
   const brokerOffset = store.queues.maxOffset(name, 0)
   const consumerOffset = store.tables.consumerOffset(body.group, name, 0)
-  const exists = brokerOffset > 0
-  const isRead = exists && consumerOffset >= 0
-  const before = isRead ? store.queues.advance(name, 0, consumerOffset, -1) : -1
-  const lastMs = before < 0 ? 0 : await store.lookups.storeTimeAt(name, 0, before)
-  return responseTo(
-    RequestCode.GET_LITE_GROUP_INFO,
-    {},
-    {
-      ...body,
-      liteTopic,
-      totalLagCount: exists ? (isRead ? store.queues.count(name, 0, consumerOffset) : 0) : -1,
-      earliestUnconsumedTimestamp: exists
-        ? isRead
-          ? await store.lookups.storeTimeAt(name, 0, consumerOffset)
-          : 0
-        : -1,
-      ...(isRead
-        ? {
-            liteTopicOffsetWrapper: {
-              // Tools subtract these offsets (R-F5).
-              brokerOffset: consumerOffset + store.queues.count(name, 0, consumerOffset),
-              consumerOffset,
-              pullOffset: 0,
-              lastTimestamp: Math.max(0, lastMs)
-            }
-          }
-        : {})
+  const none = brokerOffset > 0 ? 0 : -1
+  const lag = { ...body, liteTopic, totalLagCount: none, earliestUnconsumedTimestamp: none }
+  if (brokerOffset > 0 && consumerOffset >= 0) {
+    const before = store.queues.advance(name, 0, consumerOffset, -1)
+    const lastMs = before < 0 ? 0 : await store.lookups.storeTimeAt(name, 0, before)
+    lag.totalLagCount = store.queues.count(name, 0, consumerOffset)
+    lag.earliestUnconsumedTimestamp = await store.lookups.storeTimeAt(name, 0, consumerOffset)
+    lag.liteTopicOffsetWrapper = {
+      // Tools subtract these offsets (R-F5).
+      brokerOffset: consumerOffset + lag.totalLagCount,
+      consumerOffset,
+      pullOffset: 0,
+      lastTimestamp: Math.max(0, lastMs)
     }
-  )
+  }
+  return responseTo(RequestCode.GET_LITE_GROUP_INFO, {}, lag)
 }

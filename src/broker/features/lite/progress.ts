@@ -5,15 +5,14 @@ import {
   failedMessageOf,
   LITE_STARTS,
   type LightQueue,
-  type Store,
-  type TimePrecision
+  type Store
 } from '../../../store/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
 import { Yielder } from '../../core/largeResponses.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { BlockingFailure } from '../delivery/mode.ts'
 import { type Lag, type LagTimes, noLag, type Reset, type Unfinished } from '../delivery/mode.ts'
-import { endingBatches, positionAt, wallMsOf } from '../delivery/queueProgress.ts'
+import { addAges, endingBatches, positionAt, wallMsOf } from '../delivery/queueProgress.ts'
 import { liteGroupOf } from './liteGroup.ts'
 import { queuesOf, unreadOf } from './subscribers.ts'
 
@@ -40,7 +39,8 @@ export async function liteLag(
   const add = ({ name: topic }: LightQueue, open: number): Promise<void> | undefined => {
     if (open === 0) return
     const order = store.tables.popOrder({ group, topic, queueId: 0 })
-    const first = store.queues.advance(topic, 0, store.queues.maxOffset(topic, 0), -open)
+    const end = store.queues.maxOffset(topic, 0)
+    const first = store.queues.advance(topic, 0, end, -open)
     const batch = failedMessageOf(order) === undefined ? order?.messages : []
     // The offset stays at the first open message of a batch.
     const inFlight = Math.min(open, batch?.filter(({ offset }) => offset >= first).length ?? 0)
@@ -48,7 +48,8 @@ export async function liteLag(
     lag.inFlight += inFlight
     lag.batches = (lag.batches ?? 0) + Math.min(1, inFlight)
     if (times === 'none' || ages++ >= AGES_MAX) return
-    return addAges(lag, topic, first, inFlight, times, broker)
+    const delivered = inFlight === 0 ? first : store.queues.advance(topic, 0, first, inFlight)
+    return addAges(lag, store, { topic, queueId: 0 }, { oldest: first, delivered, end }, times)
   }
   await eachQueue(parent, group, yielder, broker, queue => {
     const open = visibleUnreadOf(store, queue, group)
@@ -70,26 +71,6 @@ export function visibleUnreadOf(
   return store.lookups
     .offsetByPosition(name, 0, start)
     .then(first => Math.min(unread, store.queues.count(name, 0, first)))
-}
-
-async function addAges(
-  lag: Lag,
-  topic: string,
-  first: number,
-  inFlight: number,
-  times: TimePrecision,
-  { store }: Needs
-): Promise<void> {
-  const storedMs = async (offset: number): Promise<number> => {
-    const exists = offset < store.queues.maxOffset(topic, 0)
-    const timeMs = exists ? await store.lookups.storeTimeAt(topic, 0, offset, times) : -1
-    return timeMs > 0 ? timeMs : Number.POSITIVE_INFINITY
-  }
-  const sinceMs = await storedMs(first)
-  const unreadMs =
-    inFlight === 0 ? sinceMs : await storedMs(store.queues.advance(topic, 0, first, inFlight))
-  lag.sinceMs = Math.min(lag.sinceMs, sinceMs)
-  lag.unreadSinceMs = Math.min(lag.unreadSinceMs, unreadMs)
 }
 
 /** As `GroupProgress.unfinished`. */
@@ -240,11 +221,8 @@ export async function unclaimedLiteMessages(
     await yielder.step()
     if (names.some(group => queue.readerOf(group) !== null)) continue
     const position = Math.max(start, store.tables.visibility(queue.name).start)
-    count += store.queues.count(
-      queue.name,
-      0,
-      await store.lookups.offsetByPosition(queue.name, 0, position)
-    )
+    const first = await store.lookups.offsetByPosition(queue.name, 0, position)
+    count += store.queues.count(queue.name, 0, first)
   }
   return count
 }

@@ -1,16 +1,13 @@
-import type { LightPopBatches, PopQueueRef } from '../../../store/index.ts'
-import type { ConsumeContext } from '../../consume/context.ts'
+import type { LightPopBatches, PopQueueRef, Store } from '../../../store/index.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import type { PopPositions, Position } from './positions.ts'
-
-type Needs = Pick<ConsumeContext, 'store'>
 
 /**
  * Combines the batches that one pop reads from light message queues into one command. Such a queue
  * often has a single message, so a command for each would cost more than the message's send.
  */
 export class LightBatch {
-  readonly #broker: Needs
+  readonly #store: Store
   readonly #positions: PopPositions
   readonly #pop: PopRequest
   readonly #popTime: number
@@ -20,8 +17,8 @@ export class LightBatch {
   #resolve: (done: Promise<boolean>) => void = () => {}
   #isFullyApplied = true
 
-  constructor(broker: Needs, positions: PopPositions, pop: PopRequest, popTime: number) {
-    this.#broker = broker
+  constructor(store: Store, positions: PopPositions, pop: PopRequest, popTime: number) {
+    this.#store = store
     this.#positions = positions
     this.#pop = pop
     this.#popTime = popTime
@@ -48,16 +45,15 @@ export class LightBatch {
   isTaken(queue: PopQueueRef & { readonly startOffset: number }): boolean {
     return (
       this.#isFullyApplied ||
-      (this.#broker.store.tables.popOrder(queue)?.popTime === this.#popTime &&
+      (this.#store.tables.popOrder(queue)?.popTime === this.#popTime &&
         this.#positions.committed(queue) === queue.startOffset)
     )
   }
 
   async #execute(): Promise<boolean> {
-    const { store } = this.#broker
     const { group, attemptId } = this.#pop
     const popTime = this.#popTime
-    const invisibleMs = store.raft.timeMs() + this.#pop.invisibleMs - popTime
+    const invisibleMs = this.#store.raft.timeMs() + this.#pop.invisibleMs - popTime
     const takes = { group, popTime, invisibleMs, attemptId, queues: this.#queues }
     this.#isFullyApplied = await this.#positions.propose(this.#reserved, takes, {
       type: 'lightTakes',

@@ -36,18 +36,7 @@ import { WaitingJobs } from './waitingJobs.ts'
 
 type Needs = Pick<
   ConsumeContext,
-  | 'platform'
-  | 'logger'
-  | 'config'
-  | 'store'
-  | 'consumers'
-  | 'topics'
-  | 'groups'
-  | 'resets'
-  | 'stats'
-  | 'gate'
-  | 'quotas'
-  | 'storeHost'
+  'platform' | 'config' | 'store' | 'consumers' | 'topics' | 'groups' | 'resets' | 'gate'
 >
 
 /** Offsets that a pop may span in a compacted queue. A batch acknowledgement has a bit each. */
@@ -147,7 +136,7 @@ export class PopReader {
   /** Reads light message queues in this order until the pop is full, and proposes one command. */
   async takeLight(pop: PopRequest, names: Iterable<string>): Promise<PopResult> {
     const taken = new PopResult(this.#broker.store.storeClock.wallMs(), POP_ORDER_REVIVE_QUEUE)
-    const batch = new LightBatch(this.#broker, this.#positions, pop, taken.popTime)
+    const batch = new LightBatch(this.#broker.store, this.#positions, pop, taken.popTime)
     taken.light = batch
     try {
       for (const name of pop.maxMessages > 0 ? names : []) {
