@@ -2,7 +2,6 @@ import { Outcome, outcomeOf, type Test } from './outcome.ts'
 import type { PropertyLookup } from './propertyLookup.ts'
 import {
   type ConditionNode,
-  isCondition,
   isNumber,
   type Node,
   type NumberNode,
@@ -35,8 +34,8 @@ export function compileEqual(left: Node, right: Node, within: CompileContext): T
 
 /** Compiles `=` without the fast paths for common shapes; their results must be the same. */
 export function generalEqual(left: Node, right: Node, within: CompileContext): Test {
-  const leftOf = operand(left, within)
-  const rightOf = operand(right, within)
+  const leftOf = compileOperand(left, within)
+  const rightOf = compileOperand(right, within)
   return at => {
     const one = leftOf(at)
     if (one === FAILED) return Outcome.failed
@@ -138,8 +137,8 @@ export function generalOrder(
   within: CompileContext
 ): Test {
   const isSatisfied = orderTests[operator]
-  const leftOf = operand(left, within)
-  const rightOf = operand(right, within)
+  const leftOf = compileOperand(left, within)
+  const rightOf = compileOperand(right, within)
   return at => {
     const one = leftOf(at)
     if (one === FAILED) return Outcome.failed
@@ -153,7 +152,7 @@ export function generalOrder(
 }
 
 /** Returns the value of an operand, null if it has none. */
-function operand(
+export function compileOperand(
   node: Node,
   within: CompileContext
 ): (at: PropertyLookup) => Value | null | Failed {
@@ -166,8 +165,7 @@ function operand(
     case 'string':
       return () => node.value
     case 'nothing': {
-      if (!isCondition(node.operand) && node.operand.kind !== 'nothing') return () => null
-      const inner = operand(node.operand, within)
+      const inner = compileOperand(node.operand, within)
       return at => (inner(at) === FAILED ? FAILED : null)
     }
     default: {

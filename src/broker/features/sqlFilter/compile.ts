@@ -1,8 +1,9 @@
-import { type CompileContext, compileEqual, compileOrder } from './comparisons.ts'
+import { type CompileContext, compileEqual, compileOperand, compileOrder } from './comparisons.ts'
 import { Outcome, outcomeOf, type Test } from './outcome.ts'
 import { type PropertyLookup, startsWith } from './propertyLookup.ts'
 import { Searcher } from './searcher.ts'
-import { type ConditionNode, isCondition, type Node } from './syntax.ts'
+import type { ConditionNode, Node } from './syntax.ts'
+import { FAILED } from './values.ts'
 
 /** Maximum length of an IN list that is compared byte by byte; longer ones use a set. */
 const SHORT_LIST_MAX = 8
@@ -75,26 +76,11 @@ function compileIsNull(node: Node, scan: PropertyLookup): Test {
     const slot = scan.slotOf(node.name)
     return at => outcomeOf(!at.has(slot))
   }
-  const inner = conditionIn(node)
-  if (inner === null) {
-    const outcome = outcomeOf(node.kind === 'nothing')
-    return () => outcome
-  }
-  const test = compileCondition(inner, scan)
+  const operand = compileOperand(node, compileContext(scan))
   return at => {
-    const outcome = test(at)
-    if (outcome === Outcome.failed) return outcome
-    return outcomeOf(node.kind === 'nothing' || outcome === Outcome.null)
+    const value = operand(at)
+    return value === FAILED ? Outcome.failed : outcomeOf(value === null)
   }
-}
-
-/**
- * Returns the condition that must be evaluated because it may fail, although its value does not
- * matter.
- */
-function conditionIn(node: Node): ConditionNode | null {
-  if (node.kind === 'nothing') return conditionIn(node.operand)
-  return isCondition(node) ? node : null
 }
 
 function compileIn(node: ConditionNode & { kind: 'in' }, scan: PropertyLookup): Test {
@@ -139,10 +125,9 @@ function compileText(node: ConditionNode & { kind: 'text' }, scan: PropertyLooku
     const outcome = isFound(text, 0, text.length) ? found : missed
     return () => outcome
   }
-  const inner = conditionIn(node.operand)
-  if (inner === null) return () => Outcome.false
-  const test = compileCondition(inner, scan)
-  return at => (test(at) === Outcome.failed ? Outcome.failed : Outcome.false)
+  // Its value does not matter, but it may fail.
+  const operand = compileOperand(node.operand, compileContext(scan))
+  return at => (operand(at) === FAILED ? Outcome.failed : Outcome.false)
 }
 
 type Finder = (bytes: Uint8Array, start: number, end: number) => boolean

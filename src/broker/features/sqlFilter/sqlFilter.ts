@@ -11,7 +11,6 @@ const BYTES_PER_WORK_UNIT = 32
 
 /** One SQL92 expression, compiled once and evaluated on the bytes of stored messages. */
 export class SqlFilter implements MessageFilter {
-  readonly expression: string
   work = 0
   readonly #test: Test
   readonly #scan = new PropertyLookup()
@@ -23,7 +22,6 @@ export class SqlFilter implements MessageFilter {
   /** Throws FilterSyntaxError. */
   constructor(expression: string) {
     const node = parseExpression(expression)
-    this.expression = expression
     this.#test = compileCondition(node, this.#scan)
     const counted = { terms: 0, searches: 0 }
     count(node, counted)
