@@ -43,7 +43,7 @@ import { LiteService } from './features/lite/index.ts'
 import { ConcurrentMode, OrderedMode, pinnedPops } from './features/pop/index.ts'
 import { prioritySends } from './features/priorities/priorities.ts'
 import { type Quotas, quotas } from './features/quotas/index.ts'
-import { requestReplyHandlers } from './features/reply/index.ts'
+import { replyHandlers } from './features/reply/index.ts'
 import { consumerSendBack, RepeatedRequests, resendMessage } from './features/retry/index.ts'
 import { RepeatedSends } from './features/sendIds/repeatedSends.ts'
 import { SlaveAckWaiter } from './features/slaves/index.ts'
@@ -137,7 +137,7 @@ export function createFeatures(broker: Whole, fail: (reason: string) => void): F
     // Precedes the stages that record a message's queue in its properties.
     { send: prioritySends },
     { ...requests(jobs.handler), send: jobs.send },
-    requests(requestReplyHandlers(sends, broker.limits, broker.platform.memory)),
+    requests(replyHandlers(sends, broker.limits, broker.platform.memory)),
     transactions(broker, stored => cancellations.hide(stored)),
     { lead: term => void term.hold(new FailedMessages(broker, term, sends.validator)) },
     // schedule

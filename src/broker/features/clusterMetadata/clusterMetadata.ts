@@ -1,24 +1,15 @@
-import {
-  forEachConcurrently,
-  KeyedMutex,
-  type Logger,
-  type Platform
-} from '../../../platform/index.ts'
+import { forEachConcurrently, KeyedMutex } from '../../../platform/index.ts'
 import { isNewerRecord, isValidVersion, nextVersion } from '../../../protocol/index.ts'
-import { CLUSTER, NUMBER_VALUES, type Payer, type Store, ValueMap } from '../../../store/index.ts'
+import { CLUSTER, NUMBER_VALUES, type Payer, ValueMap } from '../../../store/index.ts'
 import { isJoining } from '../../cluster/registration/storedGroups.ts'
 import type { LiveConfig } from '../../config/index.ts'
 import type { Gate } from '../../core/access.ts'
+import type { CoreContext } from '../../core/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { STATE_FULL } from '../../core/limits/index.ts'
 import type { Commit, MetadataKind } from './kind.ts'
 
-interface Needs {
-  readonly platform: Platform
-  readonly logger: Logger
-  readonly config: LiveConfig
-  readonly store: Store
-}
+type Needs = Pick<CoreContext, 'platform' | 'logger' | 'config' | 'store'>
 
 export interface RecordVersion {
   readonly version: number

@@ -62,13 +62,11 @@ export class ForwardDeduplicator {
     payer: Payer,
     put: () => HandlerResult
   ): Promise<RemotingCommand | null> {
-    let reply: RemotingCommand | null = response(ResponseCode.SUCCESS)
-    await this.#mutex.run(arrival.sentOn, async () => {
+    return await this.#mutex.run(arrival.sentOn, async () => {
       // An earlier attempt may still be in flight.
       await term.barrier(payer)
-      if (!(await isStored(arrival, store))) reply = await put()
+      return (await isStored(arrival, store)) ? response(ResponseCode.SUCCESS) : await put()
     })
-    return reply
   }
 }
 

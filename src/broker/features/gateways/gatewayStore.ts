@@ -115,14 +115,14 @@ export function gatewayStore(
       if (problem !== null) return response(ResponseCode.SYSTEM_ERROR, problem)
       if (broker.store.tables.diskValues.isBehind && !(await untilWritable(broker, head.changes)))
         return path.responses.rejected('busy', Version.V5_0_0)
-      let result: RemotingCommand | null = null
       if (messages.length === 0 && head.acks.length === 0) {
         const { term } = broker
-        const apply = async (): Promise<void> => {
-          result = await applyChanges(term, broker, head, { account: signer, address })
+        const apply = async (): Promise<RemotingCommand> => {
+          const result = await applyChanges(term, broker, head, { account: signer, address })
           if (head.epoch !== undefined) pops.gateways.restartTimeouts()
+          return result
         }
-        await mutex.run('changes', () => {
+        return await mutex.run('changes', () => {
           if (head.isExclusive !== true) return apply()
           const applied = sending
             .settled()
@@ -134,20 +134,16 @@ export function gatewayStore(
           exclusive = applied.then(end, end)
           return applied
         })
-        return result
       }
       while (exclusive !== null) await exclusive
-      const run = async (): Promise<void> => {
-        result = await new GatewayRequest(path, pops, quotas, broker, address, signer).run(
-          head,
-          messages,
-          deniedMessages(broker.gate, clientOf(request, caller), messages)
-        )
+      const context = { path, pops, quotas, broker, address, signer }
+      const run = (): Promise<RemotingCommand> => {
+        const denied = deniedMessages(broker.gate, clientOf(request, caller), messages)
+        return new GatewayRequest(context).run(head, messages, denied)
       }
-      await sending.run(head.gateway, () =>
+      return await sending.run(head.gateway, () =>
         head.repeated.length === 0 ? run() : mutex.run('repetitions', run)
       )
-      return result
     }
   }
 }
@@ -169,30 +165,22 @@ function storedRequest(
   return { sequence, refused: rejected }
 }
 
+interface RequestContext {
+  readonly path: SendPath
+  readonly pops: GatewayPops
+  readonly quotas: GatewayQuotas
+  readonly broker: Needs
+  readonly address: string
+  /** The gateway's own account. */
+  readonly signer: string
+}
+
 /** Stores the messages of one request. */
 class GatewayRequest {
-  readonly #path: SendPath
-  readonly #pops: GatewayPops
-  readonly #quotas: GatewayQuotas
-  readonly #broker: Needs
-  readonly #address: string
-  /** The gateway's own account. */
-  readonly #signer: string
+  readonly #context: RequestContext
 
-  constructor(
-    path: SendPath,
-    pops: GatewayPops,
-    quotas: GatewayQuotas,
-    broker: Needs,
-    address: string,
-    signer: string
-  ) {
-    this.#signer = signer
-    this.#quotas = quotas
-    this.#path = path
-    this.#pops = pops
-    this.#broker = broker
-    this.#address = address
+  constructor(context: RequestContext) {
+    this.#context = context
   }
 
   async run(
@@ -200,14 +188,14 @@ class GatewayRequest {
     messages: readonly GatewayMessage[],
     denied: ReadonlyMap<GatewayMessage, SendRejection>
   ): Promise<RemotingCommand> {
-    const broker = this.#broker
+    const { broker, path, pops, quotas } = this.#context
     const { term } = broker
-    const overQuota = await this.#quotas.rejectedMessages(changes)
+    const overQuota = await quotas.rejectedMessages(changes)
     const hasDenied = denied.size > 0
     const topics = await this.#topics(hasDenied ? messages.filter(m => !denied.has(m)) : messages)
     const isStored = (): boolean => storedRequest(broker.store.tables, gateway).sequence >= sequence
     const stored = await this.#stored(isStored() ? [] : repeated, messages)
-    this.#path.repeats.send_id += isStored() ? messages.length : stored.size
+    path.repeats.send_id += isStored() ? messages.length : stored.size
     const possibleDuplicates = new Set(repeated)
     /** Topics and ids of this request's messages, tracked if it may contain duplicates. */
     const ids = new Set<string>()
@@ -216,7 +204,7 @@ class GatewayRequest {
     const rejected = new Set<number | undefined>()
     Object.assign(result, sessionCapacity(broker.store.tables))
     // A retried request was already counted.
-    const senders = isStored() ? null : new Senders(broker.quotas, this.#path.congestion)
+    const senders = isStored() ? null : new Senders(broker.quotas, path.congestion)
     for (const [at, message] of messages.entries()) {
       if (stored.has(at)) continue
       const topic = (hasDenied && denied.get(message)) || topics.get(message.topic)!
@@ -245,7 +233,7 @@ class GatewayRequest {
       const applied = changes.filter(({ message }) => !rejected.has(message ?? -1))
       const commands = applied.map(commandOf)
       if (acks.length > 0) {
-        const located = this.#pops.acknowledgements(acks)
+        const located = pops.acknowledgements(acks)
         // Without messages, the acknowledgements may be those of the first attempt.
         if (located === null && messages.length > 0) return rolledBack(REDELIVERED)
         commands.push({ type: 'popAcks', acks: located ?? [] })
@@ -263,8 +251,8 @@ class GatewayRequest {
         result.refused = messages.map((_, at) => rejectionEntry(at, ILLEGAL))
         return responseTo(RequestCode.GATEWAY_STORE, {}, result)
       }
-      if (typeof outcome === 'string') return this.#path.responses.rejected(outcome, Version.V5_0_0)
-      if (!(await outcome)) return this.#path.responses.rejected('busy', Version.V5_0_0)
+      if (typeof outcome === 'string') return path.responses.rejected(outcome, Version.V5_0_0)
+      if (!(await outcome)) return path.responses.rejected('busy', Version.V5_0_0)
     } else {
       // The same message might be judged differently now, so the first attempt's result is
       // returned.
@@ -282,8 +270,9 @@ class GatewayRequest {
   ): Promise<ReadonlySet<number>> {
     const stored = new Set<number>()
     if (repeated.length === 0) return stored
-    const { store } = this.#broker
-    await untilLogApplied(this.#broker)
+    const { broker } = this.#context
+    const { store } = broker
+    await untilLogApplied(broker)
     const beginTimestamp = store.storeClock.wallMs() - DEDUPLICATION_WINDOW_MS
     const query = { beginTimestamp, maxMessages: 1 }
     for (const at of repeated) {
@@ -304,8 +293,9 @@ class GatewayRequest {
     messages: readonly GatewayMessage[]
   ): Promise<ReadonlyMap<string, TopicSettings | SendRejection>> {
     const found = new Map<string, TopicSettings | SendRejection>()
-    const { validator } = this.#path
-    const { quotas } = this.#broker
+    const { broker, path, address } = this.#context
+    const { validator } = path
+    const { quotas } = broker
     const overQuota = new Map<string, SendRejection>()
     for (const { topic, account } of messages) {
       if (found.has(topic)) continue
@@ -313,7 +303,7 @@ class GatewayRequest {
       const usage = known === null ? quotas.of(account) : null
       const rejection = usage === null ? null : quotas.claim(usage, 'topics', topic)
       if (rejection !== null) overQuota.set(topic, rejection)
-      else found.set(topic, known ?? (await validator.create(topic, NEW_TOPIC, this.#address)))
+      else found.set(topic, known ?? (await validator.create(topic, NEW_TOPIC, address)))
     }
     for (const [topic, rejection] of overQuota) if (!found.has(topic)) found.set(topic, rejection)
     return found
@@ -326,9 +316,10 @@ class GatewayRequest {
     passesFence: boolean
   ): MessageInput | SendRejection {
     if ('remark' in topic) return topic
-    const { validator } = this.#path
+    const { broker, path, address, signer } = this.#context
+    const { validator } = path
     const { properties, bornHost, body } = message
-    if (this.#broker.sendPauses.isDiverted(topic)) return MOVED
+    if (broker.sendPauses.isDiverted(topic)) return MOVED
     // Remoting clients check this permission themselves.
     if ((topic.perm & TopicPerm.write) === 0) return forbidden(topic.topicName)
     // MQTT bodies may be empty.
@@ -336,14 +327,14 @@ class GatewayRequest {
     const { priority } = validator.properties
     const queueId = hasPriorities(topic)
       ? queueOfPriority(priority, topic.writeQueueNums)
-      : queueFor(this.#broker, topic, message.spread)
+      : queueFor(broker, topic, message.spread)
     if (queueId === null) return MOVED
     // Using spread syntax here would cost a tenth of the leader's work for the message.
     const head = { flag: 0, sysFlag: 0, bornTimestamp: message.bornTimestamp, reconsumeTimes: 0 }
     const usage = senders?.usageOf(message) ?? null
-    if (!validator.nameSender(this.#signer, usage)) return ILLEGAL
+    if (!validator.nameSender(signer, usage)) return ILLEGAL
     const input =
-      validator.rejection(topic, queueId, this.#address, passesFence) ??
+      validator.rejection(topic, queueId, address, passesFence) ??
       validator.check(topic, queueId, WITHOUT_RATES, usage) ??
       validator.copiedInput(topic, head, bornHost, body)
     if (input === FENCED) return MOVED

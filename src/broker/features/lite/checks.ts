@@ -48,12 +48,14 @@ export function checkLitePop(
   return checkInvisible(pop.invisibleMs, broker)
 }
 
+export type IdContext = Pick<ConsumeContext, 'platform' | 'producers' | 'consumers' | 'gate'>
+
 /** Like `idRejection`, but also for a client that subscribes and pops without a heartbeat. */
 export function liteIdRejection(
   clientId: string,
   subscriber: Subscriber | undefined,
   sender: Sender,
-  broker: Pick<ConsumeContext, 'platform' | 'producers' | 'consumers' | 'gate'>
+  broker: IdContext
 ): RemotingCommand | null {
   const owner = subscriber?.ownerOf(clientId, broker.platform.clock.monotonicMs())
   return idRejection(clientId, sender, broker, owner)

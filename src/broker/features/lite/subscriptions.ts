@@ -18,24 +18,13 @@ import type { Caller, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import type { DeliveryContext } from '../delivery/context.ts'
-import { liteIdRejection } from './checks.ts'
+import { type IdContext, liteIdRejection } from './checks.ts'
 import { type LiteGroup, liteGroupOf } from './liteGroup.ts'
 import { startOffsets } from './progress.ts'
 import type { Subscribers } from './subscribers.ts'
 
-type Needs = Pick<
-  DeliveryContext,
-  | 'platform'
-  | 'config'
-  | 'store'
-  | 'term'
-  | 'producers'
-  | 'consumers'
-  | 'groups'
-  | 'offsets'
-  | 'gate'
-  | 'limits'
->
+type Needs = IdContext &
+  Pick<DeliveryContext, 'config' | 'store' | 'term' | 'groups' | 'offsets' | 'limits'>
 
 const POLICY_MIN = 1
 const POLICY_MAX = 2

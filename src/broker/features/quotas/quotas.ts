@@ -1,11 +1,5 @@
 import type { AccessGate } from '../../../access/index.ts'
-import {
-  CONNECTIONS_FACTOR,
-  type Logger,
-  LogThrottle,
-  Mutex,
-  type Timer
-} from '../../../platform/index.ts'
+import { CONNECTIONS_FACTOR, LogThrottle, Mutex, type Timer } from '../../../platform/index.ts'
 import type { RemotingCommand } from '../../../protocol/index.ts'
 import {
   DLQ_PREFIX,
@@ -19,11 +13,11 @@ import {
   replyTopic,
   type SignedValues
 } from '../../../protocol/index.ts'
-import type { Connection, RemotingServer } from '../../../remoting/index.ts'
+import type { Connection } from '../../../remoting/index.ts'
 import { CLUSTER, QuotaUsage, type QuotaUsageView } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import type { FairLimit, FairLimits } from '../../core/limits/index.ts'
+import type { FairLimit } from '../../core/limits/index.ts'
 import type { OwnedKind, QuotaRejection } from '../../core/metering.ts'
 import { type Metering, quotaResponse, REJECTION_DELAY_MS } from '../../core/metering.ts'
 import { type ClusterMetadata, type MetadataKind, valueKind } from '../clusterMetadata/index.ts'
@@ -31,13 +25,9 @@ import { AccountUsage, type UsageHost } from './accountUsage.ts'
 import { DEBTS, DEFAULT_QUOTAS, limitsOf, QUOTAS, QUOTAS_CHANGED } from './definitions.ts'
 import { AccountStorage, MS_PER_HOUR, type StorageHost } from './storage.ts'
 
-interface Needs extends StorageHost {
-  readonly logger: Logger
-  readonly term: LeaderTerm
+interface Needs extends StorageHost, Pick<CoreContext, 'logger' | 'term' | 'limits' | 'server'> {
   readonly clusterMetadata: ClusterMetadata
-  readonly limits: FairLimits
   readonly gate: AccessGate
-  readonly server: RemotingServer
   readonly groups: { evictUnused(): void; isAutoCreated(group: string): boolean }
 }
 

@@ -1,4 +1,4 @@
-import { BoundedMap, type Platform } from '../../../platform/index.ts'
+import { BoundedMap } from '../../../platform/index.ts'
 import {
   ByteRange,
   dlqTopic,
@@ -21,10 +21,9 @@ import {
   type Meter,
   type Party,
   type Payer,
-  QuotaUsage,
-  type Store
+  QuotaUsage
 } from '../../../store/index.ts'
-import type { LiveConfig } from '../../config/index.ts'
+import type { CoreContext } from '../../core/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { OwnersView } from '../../core/limits/index.ts'
 import type { Overdraft, QuotaRejection } from '../../core/metering.ts'
@@ -34,11 +33,7 @@ import { DiskShare, SHARE_FACTOR } from './diskShare.ts'
 import { Ledger } from './ledger.ts'
 import { Owners, ownerOfTopic } from './owners.ts'
 
-export interface StorageHost {
-  readonly platform: Platform
-  readonly config: LiveConfig
-  readonly store: Store
-}
+export type StorageHost = Pick<CoreContext, 'platform' | 'config' | 'store'>
 
 const SENT_BY_NAME = Buffer.from(SENT_BY)
 const SENT_FOR_NAME = Buffer.from(SENT_FOR)

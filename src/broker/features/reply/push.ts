@@ -12,7 +12,7 @@ import {
 import type { Handlers } from '../../core/handler.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
 
-type Needs = Pick<
+export type Needs = Pick<
   MetadataContext,
   'platform' | 'logger' | 'store' | 'members' | 'producers' | 'address'
 >

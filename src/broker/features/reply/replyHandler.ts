@@ -22,23 +22,10 @@ import { storedBytes } from '../../core/stats/index.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
 import type { SendPath } from '../../produce/send/index.ts'
 import { AT_ONCE, BUSY, ILLEGAL, noTopic } from '../../produce/validation/index.ts'
-import { pushReply } from './push.ts'
+import { type Needs as PushNeeds, pushReply, relayedPush } from './push.ts'
 
-type Needs = Pick<
-  MetadataContext,
-  | 'platform'
-  | 'logger'
-  | 'config'
-  | 'store'
-  | 'term'
-  | 'members'
-  | 'producers'
-  | 'topics'
-  | 'stats'
-  | 'quotas'
-  | 'address'
-  | 'storeHost'
->
+type Needs = PushNeeds &
+  Pick<MetadataContext, 'config' | 'term' | 'topics' | 'stats' | 'quotas' | 'storeHost'>
 
 const REPLY = { ...AT_ONCE, dispatches: false }
 const EMPTY = Buffer.alloc(0)
@@ -81,7 +68,7 @@ export function replyHandlers(
       if (bytes > 0) load.bytes.remove(user, bytes)
     }
   }
-  return { SEND_REPLY_MESSAGE: handle, SEND_REPLY_MESSAGE_V2: handle }
+  return { SEND_REPLY_MESSAGE: handle, SEND_REPLY_MESSAGE_V2: handle, ...relayedPush }
 }
 
 /**

@@ -8,7 +8,11 @@ import type { ClusterContext } from '../../cluster/context.ts'
 import type { AdmissionRule } from '../../core/admission.ts'
 import type { SiteFile } from './siteFile.ts'
 
-type Needs = Pick<ClusterContext, 'platform' | 'logger' | 'store' | 'gate' | 'term' | 'admission'>
+export type Needs = Pick<
+  ClusterContext,
+  'platform' | 'logger' | 'store' | 'gate' | 'term' | 'admission' | 'registration'
+>
+type Invoke = (address: string, request: RemotingCommand) => Promise<RemotingCommand>
 
 /** How long to wait for other members if their number is unknown, in ms. */
 const WAIT_MS = 30_000
@@ -49,19 +53,12 @@ export class RestoredStore {
   awaitedGroups: string | null = null
   readonly #broker: Needs
   readonly #file: SiteFile
-  readonly #otherLogs: () => readonly string[]
-  readonly #invoke: (address: string, request: RemotingCommand) => Promise<RemotingCommand>
+  readonly #invoke: Invoke
   readonly #beganMs: number
 
-  constructor(
-    broker: Needs,
-    file: SiteFile,
-    otherLogs: () => readonly string[],
-    invoke: (address: string, request: RemotingCommand) => Promise<RemotingCommand>
-  ) {
+  constructor(broker: Needs, file: SiteFile, invoke: Invoke) {
     this.#broker = broker
     this.#file = file
-    this.#otherLogs = otherLogs
     this.#invoke = invoke
     this.#beganMs = broker.platform.clock.monotonicMs()
   }
@@ -123,7 +120,7 @@ export class RestoredStore {
     const { strangers, members, selfId } = store.raft.status()
     // Even a single member has newer messages than the backup.
     if (this.awaitsMembers && strangers.length > 0) return strangers[0]!
-    for (const address of this.#otherLogs())
+    for (const address of this.#broker.registration.otherLogs)
       if (await this.#hasLeaderAndMember(address, selfId)) return address
     const { restoredMembers } = this.#file.content
     const ageMs = platform.clock.monotonicMs() - this.#beganMs

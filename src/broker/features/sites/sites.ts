@@ -20,23 +20,10 @@ import type { ClusterContext } from '../../cluster/context.ts'
 import type { AdmissionRule } from '../../core/admission.ts'
 import type { Handlers } from '../../core/handler.ts'
 import { knownKeysOf, memberKeyOf } from '../../core/members/keys.ts'
-import { RestoredStore } from './restoredStore.ts'
+import { type Needs as RestoredNeeds, RestoredStore } from './restoredStore.ts'
 import type { SiteFile } from './siteFile.ts'
 
-type Needs = Pick<
-  ClusterContext,
-  | 'platform'
-  | 'logger'
-  | 'config'
-  | 'store'
-  | 'secrets'
-  | 'client'
-  | 'address'
-  | 'gate'
-  | 'term'
-  | 'admission'
-  | 'registration'
->
+type Needs = RestoredNeeds & Pick<ClusterContext, 'config' | 'secrets' | 'client' | 'address'>
 
 const POLL_INTERVAL_MS = 1_000
 const QUERY_TIMEOUT_MS = 2_000
@@ -84,8 +71,7 @@ export class Sites {
 
   /** `restart` stops the broker and starts it again. */
   constructor(broker: Needs, file: SiteFile, restart: (reason: string) => void) {
-    const otherLogs = (): string[] => broker.registration.otherLogs
-    this.restored = new RestoredStore(broker, file, otherLogs, (...call) => this.#invoke(...call))
+    this.restored = new RestoredStore(broker, file, (...call) => this.#invoke(...call))
     this.#broker = broker
     this.#poll = new PeriodicTask(broker.platform.clock, () => this.#pollSites())
     this.#file = file

@@ -1,15 +1,7 @@
-import {
-  type Disk,
-  type Logger,
-  Mutex,
-  type Platform,
-  reasonOf,
-  type Timer
-} from '../../../platform/index.ts'
+import { Mutex, reasonOf, type Timer } from '../../../platform/index.ts'
 import { RequestCode, ResponseCode, requestOf } from '../../../protocol/index.ts'
-import type { ConsumerOffset, Store } from '../../../store/index.ts'
+import type { ConsumerOffset } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
-import type { MemberLinks } from '../../core/members/memberLinks.ts'
 
 type Needs = Pick<CoreContext, 'platform' | 'logger' | 'config' | 'store' | 'members'>
 
@@ -27,11 +19,7 @@ const IN_FLIGHT_MAX = 64
  * redelivered (RocketMQ loses them).
  */
 export class BufferedOffsets {
-  readonly #store: Store
-  readonly #members: MemberLinks
-  readonly #logger: Logger
-  readonly #platform: Platform
-  readonly #disk: Disk
+  readonly #broker: Needs
   readonly #path: string
   readonly #offsets = new Map<string, ConsumerOffset>()
   #timer: Timer | null = null
@@ -43,41 +31,39 @@ export class BufferedOffsets {
     return broker.config.settings.part === 'member' ? null : new BufferedOffsets(broker)
   }
 
-  private constructor(o: Needs) {
-    this.#platform = o.platform
-    this.#disk = o.platform.disk
-    this.#logger = o.logger
-    this.#store = o.store
-    this.#members = o.members
-    this.#path = `${o.config.settings.rootDirectory}/slaveOffsets.json`
+  private constructor(broker: Needs) {
+    this.#broker = broker
+    this.#path = `${broker.config.settings.rootDirectory}/slaveOffsets.json`
   }
 
   /** Whether this node is a slave without a master. A member with a vote waits for an election. */
   get lacksMaster(): boolean {
-    const { raft } = this.#store
+    const { raft } = this.#broker.store
     return raft.leaderId === null && raft.status().membership === 'learner'
   }
 
   /** Reads the offsets of an earlier process. */
   async open(): Promise<void> {
-    if (!(await this.#disk.exists(this.#path))) return
+    const { disk } = this.#broker.platform
+    if (!(await disk.exists(this.#path))) return
     try {
-      const kept = JSON.parse(
-        (await this.#disk.readFile(this.#path)).toString()
-      ) as ConsumerOffset[]
+      const kept = JSON.parse((await disk.readFile(this.#path)).toString()) as ConsumerOffset[]
       for (const offset of kept) this.#offsets.set(keyOf(offset), offset)
     } catch (error) {
-      this.#logger.error('LMQ3025: Offsets that were committed without the master are lost', {
-        path: this.#path,
-        reason: reasonOf(error)
-      })
+      this.#broker.logger.error(
+        'LMQ3025: Offsets that were committed without the master are lost',
+        {
+          path: this.#path,
+          reason: reasonOf(error)
+        }
+      )
     }
   }
 
   /** Returns the group's progress in a queue, -1 if there is none. */
   find(group: string, topic: string, queueId: number): number {
     const kept = this.#offsets.get(keyOf({ group, topic, queueId }))
-    return kept?.offset ?? this.#store.tables.consumerOffset(group, topic, queueId)
+    return kept?.offset ?? this.#broker.store.tables.consumerOffset(group, topic, queueId)
   }
 
   /** Buffers an offset. Returns false if the buffer is full. */
@@ -87,7 +73,7 @@ export class BufferedOffsets {
     const key = keyOf(offset)
     if (this.#offsets.size >= QUEUES_MAX && !this.#offsets.has(key)) return false
     this.#offsets.set(key, offset)
-    this.#timer ??= this.#platform.clock.after(WRITE_MS, () => void this.write())
+    this.#timer ??= this.#broker.platform.clock.after(WRITE_MS, () => void this.write())
     return true
   }
 
@@ -99,14 +85,15 @@ export class BufferedOffsets {
   }
 
   async #write(): Promise<void> {
+    const { disk } = this.#broker.platform
     try {
-      if (this.#offsets.size === 0) await this.#disk.remove(this.#path)
+      if (this.#offsets.size === 0) await disk.remove(this.#path)
       else {
         const text = JSON.stringify([...this.#offsets.values()])
-        await this.#disk.writeFileAtomic(this.#path, Buffer.from(text))
+        await disk.writeFileAtomic(this.#path, Buffer.from(text))
       }
     } catch (error) {
-      this.#logger.warn(
+      this.#broker.logger.warn(
         'LMQ3026: Offsets that were committed without the master are in memory only',
         {
           reason: reasonOf(error)
@@ -117,7 +104,7 @@ export class BufferedOffsets {
 
   /** Sends all buffered offsets to the master, if there is one. */
   async flushToMaster(): Promise<void> {
-    const { leaderBrokerAddress: master } = this.#store.raft.status()
+    const { leaderBrokerAddress: master } = this.#broker.store.raft.status()
     if (this.#offsets.size === 0 || this.#isFlushing || master === null) return
     this.#isFlushing = true
     const kept = [...this.#offsets]
@@ -129,13 +116,16 @@ export class BufferedOffsets {
             if (this.#offsets.get(name) === offset) this.#offsets.delete(name)
           })
         )
-      this.#logger.info('Offsets that were committed without the master were sent to it', {
+      this.#broker.logger.info('Offsets that were committed without the master were sent to it', {
         queues: kept.length
       })
     } catch (error) {
-      this.#logger.warn('LMQ3027: The master has not accepted the buffered offsets yet; retrying', {
-        reason: reasonOf(error)
-      })
+      this.#broker.logger.warn(
+        'LMQ3027: The master has not accepted the buffered offsets yet; retrying',
+        {
+          reason: reasonOf(error)
+        }
+      )
     } finally {
       this.#isFlushing = false
       await this.write()
@@ -146,11 +136,11 @@ export class BufferedOffsets {
     const { group, topic, queueId } = offset
     const fields = { consumerGroup: group, topic, queueId, commitOffset: offset.offset }
     const command = requestOf(RequestCode.UPDATE_CONSUMER_OFFSET, fields)
-    const { code, remark } = await this.#members.invoke(master, command, FLUSH_TIMEOUT_MS)
+    const { code, remark } = await this.#broker.members.invoke(master, command, FLUSH_TIMEOUT_MS)
     // Other codes are final: the topic or the group was deleted.
     if (code !== ResponseCode.SERVICE_NOT_AVAILABLE && code !== ResponseCode.SYSTEM_BUSY) return
     // Consumers have already advanced further at the master.
-    if (this.#store.tables.consumerOffset(group, topic, queueId) > offset.offset) return
+    if (this.#broker.store.tables.consumerOffset(group, topic, queueId) > offset.offset) return
     throw new Error(`${master} responded with code ${code}: ${remark ?? ''}`)
   }
 }

@@ -39,13 +39,6 @@ const RETRY_INTERVAL_MS = 50
 const LEAVE_TIMEOUTS = 5
 const LEADER_ID = 0
 
-/** A broker of the group, as others reach it. */
-interface Endpoint {
-  readonly id: string
-  readonly host: string
-  readonly port: number
-}
-
 /**
  * Connects a slave to its master: finds the master (RocketMQ `BrokerController`,
  * `haMasterAddress`), requests to join its group as a permanent learner, and follows it to a new
@@ -138,7 +131,7 @@ export class MasterLink {
     return own !== undefined && port > 0 && own.raftAddress !== this.#raftAddress
   }
 
-  get #self(): Endpoint {
+  get #self() {
     const { peers, selfId } = this.#broker.config.settings
     return peers.find(({ id }) => id === selfId)!
   }

@@ -1,6 +1,6 @@
 import { dirname } from 'node:path'
 import type { Account } from '../../../../access/index.ts'
-import { type Disk, type Logger, reasonOf } from '../../../../platform/index.ts'
+import { type Disk, type Logger, LogOnce, reasonOf } from '../../../../platform/index.ts'
 import { compareText, loadYaml, type Yaml } from '../../../../protocol/index.ts'
 import { type AclFile, parseAclFile } from './accounts.ts'
 import type { AddressRule } from './addresses.ts'
@@ -55,7 +55,7 @@ export class AclFiles {
   #marks: Record<string, number> = {}
   #marksSaved = true
   /** Problems by file, so that each is logged once. */
-  readonly #problems = new Map<string, string>()
+  readonly #problems = new LogOnce()
 
   private constructor(options: AclFilesOptions, yaml: Yaml) {
     this.#options = options
@@ -82,8 +82,7 @@ export class AclFiles {
    */
   refresh(): Promise<boolean> {
     return this.#scan((path, reason) => {
-      if (this.#problems.get(path) === reason) return
-      this.#problems.set(path, reason)
+      if (!this.#problems.hasChanged(reason, path)) return
       this.#options.logger.error(
         'LMQ3080: Invalid access control file ignored, the previous rules remain in effect',
         {
@@ -178,7 +177,7 @@ export class AclFiles {
     const changed = file !== null && text !== known.text
     known.text = text
     known.file = file
-    this.#problems.delete(path)
+    this.#problems.reset(path)
     return changed
   }
 
@@ -203,7 +202,7 @@ export class AclFiles {
     await disk.writeFileAtomic(`${home}/${path}`, Buffer.from(text))
     known.seen = text
     known.unwritten = false
-    this.#problems.delete(path)
+    this.#problems.reset(path)
     this.#mark(path, file?.version.timestamp ?? 0)
   }
 

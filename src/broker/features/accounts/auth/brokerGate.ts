@@ -1,34 +1,19 @@
 import {
   AccessGate,
   Account,
-  type AuditTrail,
   brokerRules,
   PasswordGuesses,
   rejectionTexts4,
   rejectionTexts5
 } from '../../../../access/index.ts'
-import type { Logger, Platform } from '../../../../platform/index.ts'
-import type { Store } from '../../../../store/index.ts'
-import type { LiveConfig } from '../../../config/index.ts'
 import { ownerOfGroupName } from '../../failed/retryNames.ts'
-import type { AccessControl } from '../acl/index.ts'
-import type { AccountChanges } from './accountChanges.ts'
-import type { AuthService } from './authService.ts'
+import type { SecurityContext } from '../context.ts'
 
 /**
  * Creates a broker's access control: with the 4.x accounts if there are any, otherwise with the 5.3
  * users. It allows everything if none is configured.
  */
-export function brokerGate(broker: {
-  readonly config: LiveConfig
-  readonly logger: Logger
-  readonly platform: Platform
-  readonly accountChanges: AccountChanges
-  readonly store: Store
-  readonly auth: AuthService
-  readonly audit: AuditTrail
-  readonly access: AccessControl | null
-}): AccessGate {
+export function brokerGate(broker: SecurityContext): AccessGate {
   const { logger, access } = broker
   const { used } = broker.accountChanges
   const { settings, values } = broker.config
