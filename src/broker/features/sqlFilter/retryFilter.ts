@@ -1,7 +1,7 @@
 import {
   ByteRange,
-  findProperty,
   getPropertiesRange,
+  internedProperty,
   MessageProperty
 } from '../../../protocol/index.ts'
 import type { MessageFilter } from '../../../store/index.ts'
@@ -33,8 +33,7 @@ export class RetryFilter implements MessageFilter {
     const range = this.#range
     getPropertiesRange(bytes, at, range)
     this.#ownWork += Math.ceil((range.end - range.start) / BYTES_PER_WORK_UNIT)
-    if (!findProperty(bytes, range.start, range.end, ORIGINAL_TOPIC, range)) return true
-    const topic = Buffer.from(bytes.buffer, bytes.byteOffset + range.start, range.end - range.start)
-    return this.#filters.get(topic.toString('utf8'))?.matches(bytes, at) ?? true
+    const topic = internedProperty(bytes, range.start, range.end, ORIGINAL_TOPIC)
+    return topic === null || (this.#filters.get(topic)?.matches(bytes, at) ?? true)
   }
 }

@@ -223,13 +223,6 @@ const escapes: Record<string, string> = {
 
 /** Escapes a text like a Java string literal. */
 export function escaped(text: string): string {
-  let result = ''
-  for (let i = 0; i < text.length; i++) {
-    const unit = text[i]!
-    const code = text.charCodeAt(i)
-    result +=
-      escapes[unit] ??
-      (code < 0x20 || code > 0x7e ? `\\u${code.toString(16).padStart(4, '0')}` : unit)
-  }
-  return result
+  const byCode = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`
+  return text.replace(/[^ -~]|["'\\]/g, unit => escapes[unit] ?? byCode(unit))
 }
