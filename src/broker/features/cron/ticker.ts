@@ -101,7 +101,6 @@ export class Ticker {
       name: 'recurring jobs',
       timeMs: () => store.storeClock.wallMs(),
       sleepMsMax: SLEEP_MS_MAX,
-      flightsMax: 1,
       round: () => this.#round()
     })
     const orphans = new Map<string, string[]>()

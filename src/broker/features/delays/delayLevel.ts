@@ -129,10 +129,7 @@ export class DelayLevel {
     return staying < 0 ? units.length : staying
   }
 
-  #markOf(
-    delayed: readonly Delayed[],
-    messages: readonly (MessageInput | null)[]
-  ): ReturnType<DueJob<Delayed>['markOf']> {
+  readonly #markOf: DueJob<Delayed>['markOf'] = (delayed, messages) => {
     const level = this.#level
     const offset = delayed.at(-1)!.offset + 1
     return {
@@ -143,7 +140,7 @@ export class DelayLevel {
   }
 
   readonly #delivery: DueJob<Delayed> = {
-    markOf: (delayed, messages) => this.#markOf(delayed, messages),
+    markOf: this.#markOf,
     positionOf: delayed => delayed.physicalOffset,
     messageOf: async delayed => {
       const { physicalOffset } = delayed
@@ -157,7 +154,7 @@ export class DelayLevel {
   readonly #move: DueJob<Delayed> = {
     moves: true,
     markerOf: message => relocatedMarker(this.#broker, message),
-    markOf: (delayed, messages) => this.#markOf(delayed, messages),
+    markOf: this.#markOf,
     positionOf: delayed => delayed.physicalOffset,
     messageOf: async ({ physicalOffset, tagsCode }) => {
       const { store, storeHost } = this.#broker

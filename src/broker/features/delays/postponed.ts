@@ -19,16 +19,14 @@ const POLL_INTERVAL_MS = 1_000
 export class PostponedDelays {
   readonly #broker: ScheduleContext
   readonly #term: LeaderTerm
-  readonly #work: DueWork<{ readonly physicalOffset: number }>
+  readonly #work: DueWork<number>
 
   constructor(broker: ScheduleContext, term: LeaderTerm) {
     this.#broker = broker
     this.#term = term
     this.#work = new DueWork(broker, term, {
       name: 'postponed delayed messages',
-      timeMs: () => broker.store.raft.timeMs(),
       sleepMsMax: POLL_INTERVAL_MS,
-      flightsMax: 1,
       round: () => this.#round()
     })
     this.#work.wake()
@@ -56,11 +54,10 @@ export class PostponedDelays {
   async #round(): Promise<number> {
     const { store } = this.#broker
     if (POSTPONED.size(store.tables) === 0) return NEVER
-    const due: { physicalOffset: number }[] = []
+    const due: number[] = []
     for (const [physicalOffset, [level, offset]] of POSTPONED.entries(store.tables)) {
       // Until the level has passed the message, it may still return to it.
-      if (store.tables.delayProgress(level) > offset)
-        due.push({ physicalOffset: Number(physicalOffset) })
+      if (store.tables.delayProgress(level) > offset) due.push(Number(physicalOffset))
     }
     const taken = await this.#work.deliver(this.#delivery, due)
     return typeof taken === 'number' && taken < due.length
@@ -68,15 +65,15 @@ export class PostponedDelays {
       : store.raft.timeMs() + POLL_INTERVAL_MS
   }
 
-  readonly #delivery: DueJob<{ readonly physicalOffset: number }> = {
-    messageOf: async ({ physicalOffset }) => {
+  readonly #delivery: DueJob<number> = {
+    messageOf: async physicalOffset => {
       const message = await deliveryAt(this.#broker, physicalOffset)
       return message === 'unreadable' ? 'skip' : message
     },
     markOf: (items, messages) => ({
       payer: messages.filter(message => message !== null),
-      commands: items.map(({ physicalOffset }) => POSTPONED.put(String(physicalOffset), null)),
-      isSet: () => !this.has(items[0]!.physicalOffset)
+      commands: items.map(physicalOffset => POSTPONED.put(String(physicalOffset), null)),
+      isSet: () => !this.has(items[0]!)
     })
   }
 }

@@ -50,12 +50,12 @@ export interface DueJob<T> {
 export interface DueWorkOptions {
   /** Names the work in log lines. */
   readonly name: string
-  /** Returns the time that due times refer to, ms. */
-  readonly timeMs: () => number
+  /** Returns the time that due times refer to, ms; by default, the log time. */
+  readonly timeMs?: () => number
   /** Longest sleep, ms: that clock may step. */
   readonly sleepMsMax: number
-  /** Maximum number of entries in flight: the next one need not wait for the previous commit. */
-  readonly flightsMax: number
+  /** Maximum number of entries in flight, so that one need not wait for a commit; 1 by default. */
+  readonly flightsMax?: number
   /**
    * Processes some of the due items. Resolves to the time of the next round, `AT_ONCE` or `NEVER`.
    */
@@ -82,6 +82,7 @@ interface Task {
 export class DueWork<T> {
   readonly #broker: DueContext
   readonly #options: DueWorkOptions
+  readonly #timeMs: () => number
   readonly #alarm: DueAlarm
   readonly #term: LeaderTerm
   /** The items of each entry in flight. */
@@ -97,8 +98,8 @@ export class DueWork<T> {
     this.#term = term
     this.#broker = broker
     this.#options = options
-    const { timeMs, sleepMsMax } = options
-    this.#alarm = new DueAlarm(term, timeMs, sleepMsMax, () => this.wake())
+    this.#timeMs = options.timeMs ?? (() => broker.store.raft.timeMs())
+    this.#alarm = new DueAlarm(term, this.#timeMs, options.sleepMsMax, () => this.wake())
     term.onEnd(() => {
       for (const task of this.#tasks.splice(0)) task.reject(term.notLeader())
       this.#onSettled()
@@ -305,7 +306,7 @@ export class DueWork<T> {
     } catch (error) {
       if (this.signal.aborted) return
       this.#warn(error)
-      nextMs = this.#options.timeMs() + RETRY_MS
+      nextMs = this.#timeMs() + RETRY_MS
       this.#requestedMs = NEVER
     }
     this.#state = 'asleep'
@@ -322,7 +323,7 @@ export class DueWork<T> {
     if (this.#outcome === 'failed') {
       this.#outcome = 'known'
       this.#options.rewind?.()
-      return this.#options.timeMs() + RETRY_MS
+      return this.#timeMs() + RETRY_MS
     }
     // Avoids an extra microtask: requests that arrive after the due time must find its work
     // started.
@@ -342,8 +343,9 @@ export class DueWork<T> {
 
   #mustWait(): boolean {
     const { size } = this.flights
+    const { flightsMax = 1 } = this.#options
     if (size === 0) return false
-    return size >= this.#options.flightsMax || this.#outcome !== 'known' || this.#tasks.length > 0
+    return size >= flightsMax || this.#outcome !== 'known' || this.#tasks.length > 0
   }
 
   #warn(error: unknown): void {

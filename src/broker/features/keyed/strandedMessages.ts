@@ -31,9 +31,7 @@ export class StrandedMessages {
     this.#onStored = onStored
     this.#work = new DueWork(broker, term, {
       name: 'resent messages of keys',
-      timeMs: () => broker.store.raft.timeMs(),
       sleepMsMax: POLL_MS,
-      flightsMax: 1,
       round: () => this.#round()
     })
     // Not an alarm: that would count as due work, and a test cluster's clock would jump only to it.

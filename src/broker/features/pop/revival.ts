@@ -91,9 +91,7 @@ export class Revival {
     this.#fill()
     this.#work = new DueWork(broker, term, {
       name: 'messages in flight',
-      timeMs: () => this.#broker.store.raft.timeMs(),
       sleepMsMax: SLEEP_MS_MAX,
-      flightsMax: 1,
       round: () => this.#round()
     })
     this.#work.wake()

@@ -89,9 +89,7 @@ export class TransactionChecks {
       this.#leadsSinceMs + Math.min(transactionTimeOut, forwardHoldMillis + forwardTimeoutMillis)
     this.#work = new DueWork(broker, term, {
       name: 'transaction checks',
-      timeMs: () => store.raft.timeMs(),
       sleepMsMax: SLEEP_MS_MAX,
-      flightsMax: 1,
       round: () => this.#round()
     })
     this.refill()
