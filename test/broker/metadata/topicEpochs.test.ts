@@ -1,10 +1,10 @@
 // tier: thorough (starts many brokers)
 import t, { type Test } from 'tap'
 import {
+  DEFINITIONS,
   definitionOf,
   jobNames,
-  putDefinition,
-  putTime,
+  TIMES,
   tickMsOf
 } from '../../../src/broker/features/cron/jobTable.ts'
 import type { Broker } from '../../../src/broker/index.ts'
@@ -226,8 +226,8 @@ t.test('a new leader removes the jobs of a deleted topic that is back already', 
   const { store } = broker
   await put('old')
   const commands = [
-    putDefinition('T old', definitionOf(store.tables, 'T old')),
-    putTime('T old', tickMsOf(store.tables, 'T old'))
+    DEFINITIONS.put('T old', definitionOf(store.tables, 'T old')),
+    TIMES.put('T old', tickMsOf(store.tables, 'T old'))
   ]
   await client.recreate('T')
   await put('new')

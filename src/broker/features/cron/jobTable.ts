@@ -13,54 +13,41 @@ import {
   ValueMap
 } from '../../../store/index.ts'
 
-const DEFINITIONS = new ValueMap('repeatingJobs', jsonValues<JobDefinition>())
-const TIMES = new ValueMap('repeatingTimes', NUMBER_VALUES)
-const LAST_TIMES = new ValueMap('repeatingLastTimes', NUMBER_VALUES)
+export const DEFINITIONS = new ValueMap('repeatingJobs', jsonValues<JobDefinition>())
+export const TIMES = new ValueMap('repeatingTimes', NUMBER_VALUES)
+export const LAST_TIMES = new ValueMap('repeatingLastTimes', NUMBER_VALUES)
 
-export interface JobDefinition {
-  readonly topic: string
-  readonly key: string
-  readonly cron: string
-  readonly timeZone: string
+const DEFINITION = z.object({
+  topic: z.string(),
+  key: z.string(),
+  cron: z.string(),
+  timeZone: z.string(),
   /** Times of the earliest and the latest possible tick, ms since 1970. */
-  readonly startAtMs?: number
-  readonly endAtMs?: number
+  startAtMs: z.number().exactOptional(),
+  endAtMs: z.number().exactOptional(),
   /** Absent for `all`. */
-  readonly missedTicks?: 'once' | 'skip'
+  missedTicks: z.enum(['once', 'skip']).exactOptional(),
   /** -1 for any. */
-  readonly queueId: number
-  readonly properties: string
+  queueId: z.int(),
+  properties: z.string(),
   /** Base64. */
-  readonly body: string
+  body: z.string(),
   /** The account that wrote it last, otherwise its topic. */
-  readonly owner: string
+  owner: z.string(),
   /** The account that wrote it last, and its IP address. Absent without access control. */
-  readonly author?: { readonly account: string; readonly host: string }
+  author: z.object({ account: z.string(), host: z.string() }).exactOptional(),
   /** Its usage of `maxRepeatingJobs`. */
-  readonly weight: number
+  weight: z.int().min(0)
+})
+
+export interface JobDefinition extends Readonly<z.infer<typeof DEFINITION>> {
   /** Start of its topic's epoch. Absent in jobs of older versions. */
   readonly epoch?: number
 }
 
 /** Parses the JSON of a definition from another group. Throws if it has another shape. */
 export function parseDefinition(json: string): JobDefinition {
-  const text = z.string()
-  const shape = z.looseObject({
-    topic: text,
-    key: text,
-    cron: text,
-    timeZone: text,
-    startAtMs: z.number().exactOptional(),
-    endAtMs: z.number().exactOptional(),
-    missedTicks: z.enum(['once', 'skip']).exactOptional(),
-    queueId: z.int(),
-    properties: text,
-    body: text,
-    owner: text,
-    author: z.object({ account: text, host: text }).exactOptional(),
-    weight: z.int().min(0)
-  })
-  return shape.parse(JSON.parse(json))
+  return DEFINITION.loose().parse(JSON.parse(json))
 }
 
 /** Returns whether the job's topic was deleted, even if there is a new one with its name. */
@@ -102,18 +89,6 @@ export function tickMsOf(tables: StoreTables, name: string): number {
 /** Returns the time of a job's last tick, ms since 1970; 0 if it had none. */
 export function lastTickMsOf(tables: StoreTables, name: string): number {
   return LAST_TIMES.get(tables, name) ?? 0
-}
-
-export function putTime(name: string, nextMs: number | null): PutValue {
-  return TIMES.put(name, nextMs)
-}
-
-export function putLastTime(name: string, atMs: number | null): PutValue {
-  return LAST_TIMES.put(name, atMs)
-}
-
-export function putDefinition(name: string, job: JobDefinition | null): PutValue {
-  return DEFINITIONS.put(name, job)
 }
 
 /** Returns whether the tables have all of these values. */

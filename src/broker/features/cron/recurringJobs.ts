@@ -41,7 +41,6 @@ import {
 import { illegal, keyRejection, topicRejection } from '../deduplication/checks.ts'
 import type { ForwardingContext } from '../forwarding/context.ts'
 import { queueFor } from '../forwarding/queues.ts'
-import type { ScheduleContext } from '../pending/context.ts'
 import { isSuspended } from './jobAccess.ts'
 import {
   accountOf,
@@ -54,9 +53,6 @@ import {
 } from './jobTable.ts'
 import { NO_TICK_LEFT, nextTickMs, ScheduleError, ticksPerMinute } from './schedule.ts'
 import { Ticker } from './ticker.ts'
-
-type Needs = ScheduleContext &
-  Pick<ForwardingContext, 'admission' | 'term' | 'limits' | 'quotas' | 'gate' | 'address'>
 
 /** Maximum body size of a job, in bytes. Every member keeps it in memory. */
 const BODY_BYTES_MAX = 65_536
@@ -72,12 +68,12 @@ const NO_USAGE = new QuotaUsage()
 /** Recurring (cron) jobs: clients define them, and the leader sends their ticks. */
 export class RecurringJobs implements Feature<ForwardingContext> {
   readonly name = 'cron'
-  readonly #broker: Needs
+  readonly #broker: ForwardingContext
   readonly #validator: SendValidator
   readonly #limit: FairLimit
   readonly #ids: UniqueKeyGenerator
 
-  constructor(broker: Needs, validator: SendValidator) {
+  constructor(broker: ForwardingContext, validator: SendValidator) {
     const { random } = broker.platform
     this.#broker = broker
     this.#validator = validator
@@ -133,9 +129,8 @@ export class RecurringJobs implements Feature<ForwardingContext> {
           ? response(ResponseCode.SUCCESS)
           : response(ResponseCode.SYSTEM_ERROR, this.#limit.reason('raise its maxRepeatingJobs'))
       },
-      LIST_REPEATING_JOBS: (request, caller) => {
-        return responseTo(request, {}, this.#list(request, caller))
-      },
+      LIST_REPEATING_JOBS: (request, caller) =>
+        responseTo(request, {}, this.#list(request, caller)),
       REMOVE_REPEATING_JOB: async (request, caller) => {
         const { topic, key } = request.header
         // A topic name with a space would address another topic's job.

@@ -5,6 +5,7 @@ import {
   type MessageInput,
   mandatory,
   type Payer,
+  type PutValue,
   QuotaUsage
 } from '../../../store/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
@@ -18,16 +19,16 @@ import { checkOwner, isSuspended } from './jobAccess.ts'
 import {
   accountOf,
   areSet,
+  DEFINITIONS,
   definitionOf,
   isOrphan,
   type JobDefinition,
   jobCount,
   jobName,
   jobNames,
+  LAST_TIMES,
   lastTickMsOf,
-  putDefinition,
-  putLastTime,
-  putTime,
+  TIMES,
   tickMsOf
 } from './jobTable.ts'
 import { NO_TICK_LEFT, nextTickMs, ScheduleError } from './schedule.ts'
@@ -64,7 +65,7 @@ interface Change {
   /** By default, the senders of the ticks pay. */
   readonly payer?: Payer
   readonly name: string
-  commands: ReturnType<typeof putTime>[]
+  commands: PutValue[]
 }
 
 /**
@@ -204,7 +205,7 @@ export class Ticker {
   ): Promise<boolean> {
     const { store } = this.#broker
     const commands =
-      job === null ? removalOf(name) : [putDefinition(name, job), putTime(name, nextMs)]
+      job === null ? removalOf(name) : [DEFINITIONS.put(name, job), TIMES.put(name, nextMs)]
     if (areSet(store.tables, commands)) return false
     const before = definitionOf(store.tables, name)
     await this.#work.deliverAll(this.#changeJob, [{ name, commands, payer }])
@@ -281,7 +282,10 @@ export class Ticker {
       const job = definitionOf(tables, name)!
       if (!this.#isSuspended(name, job) && !isMissed(job, tickMsOf(tables, name), nowMs)) continue
       const nextMs = nextTickMs(job, nowMs)
-      skipped.push({ name, commands: nextMs === null ? removalOf(name) : [putTime(name, nextMs)] })
+      skipped.push({
+        name,
+        commands: nextMs === null ? removalOf(name) : [TIMES.put(name, nextMs)]
+      })
     }
     if (skipped.length > 0) await this.#work.deliverAll(this.#changeJob, skipped)
     return names.filter(name => skipped.every(change => change.name !== name))
@@ -305,7 +309,7 @@ export class Ticker {
     const names = this.#jobsToReschedule.slice(-TICKS_MAX)
     const changes = names.flatMap((name): Change[] => {
       const nextMs = this.#correctedMs(name, nowMs)
-      return nextMs === null ? [] : [{ name, commands: [putTime(name, nextMs)] }]
+      return nextMs === null ? [] : [{ name, commands: [TIMES.put(name, nextMs)] }]
     })
     const { store, logger } = this.#broker
     // Before the write, which may be committed after this leader has died.
@@ -351,7 +355,7 @@ export class Ticker {
       nextMs = nextTickMs(job, nowMs)
     }
     change.commands =
-      nextMs === null ? removalOf(name) : [putTime(name, nextMs), putLastTime(name, atMs)]
+      nextMs === null ? removalOf(name) : [TIMES.put(name, nextMs), LAST_TIMES.put(name, atMs)]
     return message
   }
 
@@ -390,7 +394,7 @@ export class Ticker {
 }
 
 function removalOf(name: string): Change['commands'] {
-  return [putDefinition(name, null), putTime(name, null), putLastTime(name, null)]
+  return [DEFINITIONS.put(name, null), TIMES.put(name, null), LAST_TIMES.put(name, null)]
 }
 
 /** Returns whether a job skips its tick, which is too late or has been overtaken by the next. */
