@@ -20,11 +20,12 @@ import type { SendPath } from '../../produce/send/index.ts'
 import {
   forbidden,
   ILLEGAL,
+  illegal,
   noTopic,
   SENT,
   type SendRejection
 } from '../../produce/validation/index.ts'
-import { illegal, topicRejection } from '../deduplication/checks.ts'
+import { topicRejection } from '../deduplication/checks.ts'
 import type { DeliveryContext } from '../delivery/context.ts'
 
 type Completion = RequestOf<'COMPLETE_MESSAGE'> | RequestOf<'COMPLETE_MESSAGES'>

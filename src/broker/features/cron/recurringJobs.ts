@@ -33,12 +33,13 @@ import { storedBytes } from '../../core/stats/index.ts'
 import {
   forbidden,
   ILLEGAL,
+  illegal,
   noTopic,
   SENT,
   type SendRejection,
   type SendValidator
 } from '../../produce/validation/index.ts'
-import { illegal, keyRejection, topicRejection } from '../deduplication/checks.ts'
+import { keyRejection, topicRejection } from '../deduplication/checks.ts'
 import type { ForwardingContext } from '../forwarding/context.ts'
 import { queueFor } from '../forwarding/queues.ts'
 import { isSuspended } from './jobAccess.ts'

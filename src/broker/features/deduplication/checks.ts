@@ -5,8 +5,6 @@ import { illegal, type SendRejection } from '../../produce/validation/index.ts'
 /** Maximum length of a recurring job's key or a deduplication key, in characters. */
 const KEY_LENGTH_MAX = 512
 
-export { illegal }
-
 export function keyRejection(option: string, key: string): SendRejection | null {
   if (key.length > 0 && key.length <= KEY_LENGTH_MAX && !/\p{Cc}/u.test(key)) return null
   return illegal(`${option} must have 1 to ${KEY_LENGTH_MAX} characters, and no control character`)

@@ -29,11 +29,11 @@ import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
 import { type SendPath, sendWith } from '../../produce/send/index.ts'
 import type { SendStage } from '../../produce/stages.ts'
-import { Selector, type SendRejection } from '../../produce/validation/index.ts'
+import { illegal, Selector, type SendRejection } from '../../produce/validation/index.ts'
 import type { StoredSend } from '../sendIds/storedSend.ts'
 import type { SlaveAckWaiter } from '../slaves/slaveCopies.ts'
 import { recallHandle } from '../timers/recallHandle.ts'
-import { illegal, keyRejection, topicRejection } from './checks.ts'
+import { keyRejection, topicRejection } from './checks.ts'
 import {
   type DeduplicationKey,
   duplicateOf,

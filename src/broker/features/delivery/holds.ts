@@ -51,10 +51,6 @@ export class PopHolds {
     )
   }
 
-  get size(): number {
-    return this.#polls.size
-  }
-
   /** Holds pops during the term, and runs those that wait when it ends. */
   lead(term: LeaderTerm): void {
     this.#accepts = true

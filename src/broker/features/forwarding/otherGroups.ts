@@ -6,7 +6,7 @@ import {
   RequestCode,
   ResponseCode,
   requestOf,
-  signRequest,
+  signed,
   topicIn
 } from '../../../protocol/index.ts'
 import { RemotingError } from '../../../remoting/index.ts'
@@ -80,9 +80,8 @@ export class OtherGroups {
         'LMQ_TOO_MANY_REQUESTS',
         'too many requests to other broker groups are in flight'
       )
-    const kept: RemotingCommand = { ...command }
     const { innerCredentials } = this.#broker.config.settings
-    if (options.signs === true && innerCredentials !== null) signRequest(kept, innerCredentials)
+    const kept = signed({ ...command }, options.signs === true ? innerCredentials : null)
     this.#inFlight.add(topic)
     try {
       return await this.#invoke(brokerName, kept, options)

@@ -1,6 +1,5 @@
 import { poppedTopicOf, retryTopic } from '../../../protocol/index.ts'
 import {
-  CLUSTER,
   jsonValues,
   NUMBER_VALUES,
   type PopQueueRef,
@@ -47,12 +46,6 @@ export const leasedGroups = {
   async end(term: LeaderTerm, tables: StoreTables, topic: string, group: string): Promise<void> {
     const key = `${topic}@${group}`
     if (LEASED.has(tables, key)) await term.execute(LEASED.put(key, null), { group })
-  },
-
-  /** Removes the records of a deleted topic or group. */
-  async remove(term: LeaderTerm, tables: StoreTables, of: Deleted): Promise<void> {
-    const commands = keysOf(LEASED.keys(tables), of).map(key => LEASED.put(key, null))
-    await Promise.all(commands.map(command => term.execute(command, CLUSTER)))
   }
 }
 

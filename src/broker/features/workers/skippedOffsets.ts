@@ -225,9 +225,8 @@ export async function removeDeliveryRecords(
   { tables }: Store,
   of: Deleted
 ): Promise<void> {
-  const commands = [SKIPPED, SKIPPED_BY_FILTER, FILTER_HISTORY].flatMap(map =>
+  const commands = [SKIPPED, SKIPPED_BY_FILTER, FILTER_HISTORY, LEASED].flatMap(map =>
     keysOf(map.keys(tables), of).map(key => map.put(key, null))
   )
   await Promise.all(commands.map(command => term.execute(command, CLUSTER)))
-  await leasedGroups.remove(term, tables, of)
 }
