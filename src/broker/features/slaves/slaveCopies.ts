@@ -69,20 +69,16 @@ export class SlaveAckWaiter {
     for (const waiting of this.#waiting.splice(0)) this.#timeOut(waiting)
   }
 
-  holdsResponse<T extends ReplicatedSend>(send: T, respond: (send: T) => void): boolean {
-    return this.#holds(send, () => respond(send))
-  }
-
   /** Resolves to the response code for a message that an earlier send has stored. */
   codeOfStored(waits: boolean): Promise<number> {
     return new Promise(resolve => {
       const send: ReplicatedSend = { code: ResponseCode.SUCCESS, waits }
       const respond = (): void => resolve(send.code)
-      if (!this.#holds(send, respond)) respond()
+      if (!this.holdsResponse(send, respond)) respond()
     })
   }
 
-  #holds(send: ReplicatedSend, respond: () => void): boolean {
+  holdsResponse<T extends ReplicatedSend>(send: T, respond: (send: T) => void): boolean {
     const { inSyncReplicas, slaveTimeout } = this.#broker.config.values
     if (!send.waits || inSyncReplicas === 1) return false
     const { raft } = this.#broker.store
@@ -96,7 +92,7 @@ export class SlaveAckWaiter {
     const index = raft.commitIndex
     if (this.#waiting.length === 0 && this.#replicatedIndex(matchIndexes) >= index) return false
     const nowMs = this.#broker.platform.clock.monotonicMs()
-    this.#waiting.push({ send, respond, index, untilMs: nowMs + slaveTimeout })
+    this.#waiting.push({ send, respond: () => respond(send), index, untilMs: nowMs + slaveTimeout })
     this.#timer ??= this.#broker.platform.clock.after(slaveTimeout, () => this.#expire())
     return true
   }

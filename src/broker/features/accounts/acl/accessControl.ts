@@ -1,11 +1,5 @@
 import type { Account, Accounts } from '../../../../access/index.ts'
-import {
-  type Logger,
-  Mutex,
-  PeriodicTask,
-  type Platform,
-  reasonOf
-} from '../../../../platform/index.ts'
+import { Mutex, PeriodicTask, type Platform, reasonOf } from '../../../../platform/index.ts'
 import { compareText, type DataVersion } from '../../../../protocol/index.ts'
 import type { Secrets } from '../../../core/secrets/index.ts'
 import { type Commit, canonicalJson } from '../../clusterMetadata/index.ts'
@@ -21,12 +15,12 @@ const POLL_INTERVAL_MS = 500
 const LOGGED_FILES = 'acl'
 const NO_VERSION: DataVersion = { counter: 0, stateVersion: 0, timestamp: 0 }
 
+type Options = Omit<AclFilesOptions, 'disk'>
+
 /** Accounts of RocketMQ 4.x (`PlainPermissionManager`), used if `aclEnable=true`. */
 export class AccessControl implements Accounts {
   readonly #platform: Platform
-  readonly #logger: Logger
-  readonly #home: string
-  readonly #mainFile: string
+  readonly #options: Options
   readonly #files: AclFiles
   #rules: AclRules
   #secrets: Secrets | null = null
@@ -36,26 +30,17 @@ export class AccessControl implements Accounts {
   /** The account deleted last: tools send its deletion to each member. */
   #lastDeleted: string | null = null
 
-  private constructor(
-    platform: Platform,
-    { logger, home, mainFile }: Omit<AclFilesOptions, 'disk'>,
-    files: AclFiles
-  ) {
+  private constructor(platform: Platform, options: Options, files: AclFiles) {
     this.#platform = platform
     this.#reload = new PeriodicTask(platform.clock, () => this.#reloadFiles())
-    this.#logger = logger
-    this.#home = home
-    this.#mainFile = mainFile
+    this.#options = options
     this.#files = files
     this.#rules = files.rules(platform.clock.wallMs())
     this.#logRules()
   }
 
   /** Rejects with AclError if a file below `home` is invalid. */
-  static async open(
-    platform: Platform,
-    options: Omit<AclFilesOptions, 'disk'>
-  ): Promise<AccessControl> {
+  static async open(platform: Platform, options: Options): Promise<AccessControl> {
     const { home } = options
     if (home === '')
       throw new AclError(
@@ -97,7 +82,7 @@ export class AccessControl implements Accounts {
 
   /** Returns the `globalWhiteRemoteAddresses` of the main file. */
   whiteTexts(): readonly string[] {
-    return this.#files.all.get(this.#mainFile)?.file?.whiteTexts ?? []
+    return this.#files.all.get(this.#options.mainFile)?.file?.whiteTexts ?? []
   }
 
   /** Returns the `globalWhiteRemoteAddresses` of all files. */
@@ -115,9 +100,10 @@ export class AccessControl implements Accounts {
 
   /** Returns the versions of this member's files by full path; the main file is always included. */
   versions(): Map<string, DataVersion> {
-    const versions = new Map([[`${this.#home}/${this.#mainFile}`, NO_VERSION]])
+    const { home, mainFile } = this.#options
+    const versions = new Map([[`${home}/${mainFile}`, NO_VERSION]])
     for (const [path, { file }] of this.#files.all)
-      versions.set(`${this.#home}/${path}`, file?.version ?? NO_VERSION)
+      versions.set(`${home}/${path}`, file?.version ?? NO_VERSION)
     return versions
   }
 
@@ -156,7 +142,7 @@ export class AccessControl implements Accounts {
   #pathsOf(change: AclChange): string[] {
     const all = [...this.#files.all]
     if (change.type === 'putWhiteAddresses') {
-      if (change.file === '') return [this.#mainFile]
+      if (change.file === '') return [this.#options.mainFile]
       // The sender's home folder may be a different one.
       const named = all.find(([path]) => change.file.endsWith(`/${path}`))
       if (named === undefined) throw new AclError(`${change.file} is not an access control file`)
@@ -168,7 +154,7 @@ export class AccessControl implements Accounts {
       .map(([path]) => path)
       .sort(compareText)
     if (change.type === 'putAccount') checkAccount(change.account)
-    if (change.type !== 'deleteAccount') return [holders[0] ?? this.#mainFile]
+    if (change.type !== 'deleteAccount') return [holders[0] ?? this.#options.mainFile]
     if (holders.length === 0 && accessKey !== this.#lastDeleted)
       throw new AclError(`there is no account ${accessKey}`)
     return holders
@@ -193,9 +179,12 @@ export class AccessControl implements Accounts {
       if (this.#files.applyLoggedChanges(this.#secrets!.all(LOGGED_FILES))) this.#rebuildRules()
     } catch (error) {
       const reason = reasonOf(error)
-      this.#logger.error('LMQ3077: Invalid access control change in the log, not applied here', {
-        reason
-      })
+      this.#options.logger.error(
+        'LMQ3077: Invalid access control change in the log, not applied here',
+        {
+          reason
+        }
+      )
     }
   }
 
@@ -204,7 +193,7 @@ export class AccessControl implements Accounts {
     try {
       if (await this.#files.refresh()) this.#rebuildRules()
     } catch (error) {
-      this.#logger.error('LMQ3078: Access control files cannot be read', {
+      this.#options.logger.error('LMQ3078: Access control files cannot be read', {
         reason: reasonOf(error)
       })
     }
@@ -217,11 +206,10 @@ export class AccessControl implements Accounts {
   }
 
   #logRules(): void {
+    const { logger } = this.#options
     const { accounts, whiteAddresses } = this.#rules
     const stats = { accounts: accounts.size, whiteAddresses: whiteAddresses.length }
-    if (accounts.size + whiteAddresses.length > 0)
-      this.#logger.info('Access control is in effect', stats)
-    else
-      this.#logger.warn('LMQ3079: Access control has no accounts: all clients are rejected', stats)
+    if (accounts.size + whiteAddresses.length > 0) logger.info('Access control is in effect', stats)
+    else logger.warn('LMQ3079: Access control has no accounts: all clients are rejected', stats)
   }
 }
