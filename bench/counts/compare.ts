@@ -1,15 +1,13 @@
-const FIGURES = [
-  'brokerCalls',
-  'clientCalls',
-  'requests',
-  'logEntries',
-  'logBytes',
-  'readBytes'
-] as const
+/** These may not exceed the last release's. */
+export const CALLS = ['brokerCalls', 'clientCalls', 'requests'] as const
+/** These follow from the batching, which may trade them for latency, so they are recorded. */
+export const VOLUMES = ['logEntries', 'logBytes', 'readBytes'] as const
+const FIGURES = [...CALLS, ...VOLUMES]
 
+type Figure = (typeof FIGURES)[number]
 /** The cost of one message. */
-export type Counts = Record<(typeof FIGURES)[number], number>
-export type CountsByKind = Record<string, Counts>
+export type Counts = Record<Figure, number>
+export type CountsByKind<Name extends Figure = Figure> = Record<string, Record<Name, number>>
 
 /** Applies downwards too: an unrecorded gain would hide a later regression of the same size. */
 const TOLERANCE = 0.03
@@ -23,13 +21,40 @@ export function countsLine(kind: string, counts: Counts): string {
   return `| ${[kind, ...FIGURES.map(figure => counts[figure])].join(' | ')} |`
 }
 
-/** Returns a sentence for each count that differs from the expected one by more than the tolerance. */
-export function deviations(expected: CountsByKind, counted: CountsByKind): string[] {
+/** Returns the counts with only these figures. */
+export function only<Name extends Figure>(
+  names: readonly Name[],
+  counted: CountsByKind
+): CountsByKind<Name> {
+  const pick = (counts: Counts) => Object.fromEntries(names.map(name => [name, counts[name]]))
+  const entries = Object.entries(counted).map(([kind, counts]) => [kind, pick(counts)])
+  return Object.fromEntries(entries)
+}
+
+/** Returns a sentence for each count of calls that exceeds the release's. A new kind has none. */
+export function excesses(
+  released: CountsByKind<(typeof CALLS)[number]>,
+  counted: CountsByKind
+): string[] {
+  return Object.entries(released).flatMap(([kind, before]) => {
+    const now = counted[kind]
+    if (now === undefined) return `${kind}: the release has it, but it was not counted`
+    return CALLS.filter(name => now[name] > before[name]).map(
+      name => `${kind}: ${now[name]} ${name}, and the release has ${before[name]}`
+    )
+  })
+}
+
+/** Returns a sentence for each volume that differs from the recorded one by more than the tolerance. */
+export function deviations(
+  expected: CountsByKind<(typeof VOLUMES)[number]>,
+  counted: CountsByKind
+): string[] {
   return Object.keys({ ...expected, ...counted }).flatMap(kind => {
     const [before, now] = [expected[kind], counted[kind]]
     if (before === undefined) return `${kind}: no counts are recorded`
     if (now === undefined) return `${kind}: it is recorded, but was not counted`
-    return FIGURES.flatMap(figure => {
+    return VOLUMES.flatMap(figure => {
       const change = now[figure] - before[figure]
       if (Math.abs(change) <= TOLERANCE * before[figure]) return []
       const percent = ((100 * Math.abs(change)) / before[figure]).toFixed(1)

@@ -3,10 +3,10 @@ import { execFileSync } from 'node:child_process'
 import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import t from 'tap'
+import { RELEASE_FILE, type Release } from '../../bench/counts/release.ts'
 import { compile, installPacked, link } from './install.ts'
 
 const TSC = resolve('node_modules/typescript/bin/tsc')
-const CLIENT_BYTES_MAX = 616_000
 // Six programs and three compilers; a busy machine takes its time to start each.
 const LIMIT_MS = 900_000
 t.setTimeout(LIMIT_MS)
@@ -53,13 +53,17 @@ t.test(
       }
     )
 
-    t.test('the client is small, and the programs of the server are there', async t => {
-      const client = join(project, 'node_modules/ledgermq-client')
-      t.ok(statSync(join(client, 'bundle.js')).size < CLIENT_BYTES_MAX)
-      const help = execFileSync(join(project, 'node_modules/ledgermq/bin/mqadmin'), ['help'], {
-        encoding: 'utf8'
-      })
-      t.match(help, /updateTopic/)
-    })
+    t.test(
+      'the client is no larger than the last release, and the programs of the server are there',
+      async t => {
+        const client = join(project, 'node_modules/ledgermq-client')
+        const { clientBytes } = JSON.parse(readFileSync(RELEASE_FILE, 'utf8')) as Release
+        t.ok(statSync(join(client, 'bundle.js')).size <= clientBytes)
+        const help = execFileSync(join(project, 'node_modules/ledgermq/bin/mqadmin'), ['help'], {
+          encoding: 'utf8'
+        })
+        t.match(help, /updateTopic/)
+      }
+    )
   }
 )
