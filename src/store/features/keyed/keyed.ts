@@ -82,12 +82,17 @@ export class KeyedTable {
   /** Memory that the keys take on a leader. */
   bytes = 0
   readonly #seed: number
-  /** Number of records that the next checkpoint writes: the entries in `#dirty`. */
-  changes = 0
+  /** Number of entries in `#dirty`. It differs between members, so it is no public field. */
+  #changes = 0
 
   /** Takes the `secret` of `Table.create`. */
   constructor(secret = '') {
     this.#seed = topicSeed(Buffer.from(secret))
+  }
+
+  /** Number of records that the next checkpoint writes. */
+  get changes(): number {
+    return this.#changes
   }
 
   find(topic: string, group: string): KeyedProgress | undefined {
@@ -154,7 +159,7 @@ export class KeyedTable {
         })
       }
     }
-    this.changes = 0
+    this.#changes = 0
     this.#dirty = new Map()
   }
 
@@ -203,10 +208,10 @@ export class KeyedTable {
   /** Marks a record as changed. One that lives only between two captures is never written. */
   #markDirty(dirty: Dirty, key: string | null, existed: boolean, exists: boolean): void {
     const isStored = dirty.get(key) ?? existed
-    this.changes -= dirty.size
+    this.#changes -= dirty.size
     if (exists || isStored) dirty.set(key, isStored)
     else dirty.delete(key)
-    this.changes += dirty.size
+    this.#changes += dirty.size
   }
 
   #countFailures(group: string, state: KeyState | null | undefined, sign: 1 | -1): void {
