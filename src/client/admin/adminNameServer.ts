@@ -1,7 +1,7 @@
 import { RequestCode, ResponseCode } from '../../protocol/index.ts'
 import { brokerDataOf, readTopicRoute } from '../cluster/bodies.ts'
 import type { BrokerData, TopicRoute } from '../cluster/route.ts'
-import { ClientError, refusal } from '../errors.ts'
+import { refusal } from '../errors.ts'
 import { AdminPart } from './adminPart.ts'
 import { groupsIn, type Membership, readMembership } from './membership.ts'
 

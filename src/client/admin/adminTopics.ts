@@ -6,7 +6,7 @@ import {
   TopicQueueMappingDetail
 } from '../../protocol/index.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
-import { ClientError, refusal } from '../errors.ts'
+import { refusal } from '../errors.ts'
 import { TEMPLATE_TOPIC } from '../send/sendRequest.ts'
 import { AdminPart } from './adminPart.ts'
 import type * as Responses from './adminResponses.ts'
