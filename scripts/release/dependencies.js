@@ -43,7 +43,12 @@ function licenceTexts(path) {
 function notice(path) {
   const manifest = JSON.parse(readFileSync(join(folder, path, 'package.json'), 'utf8'))
   const { name, version, license, author } = manifest
-  if (!PERMISSIVE.test(license)) throw new Error(`${name} has an unreviewed licence: ${license}`)
+  if (
+    !String(license)
+      .split(' AND ')
+      .every(each => PERMISSIVE.test(each))
+  )
+    throw new Error(`${name} has an unreviewed licence: ${license}`)
   const texts = licenceTexts(path)
   if (texts.length === 0)
     texts.push(

@@ -15,7 +15,7 @@ import {
   type Socket,
   type Timer
 } from '../platform/index.ts'
-import { encodeHost, loadZstd } from '../protocol/index.ts'
+import { encodeHost } from '../protocol/index.ts'
 import { AccessCheck } from './access.ts'
 import { Admission } from './admission.ts'
 import { Inputs } from './memory/inputs.ts'
@@ -114,7 +114,6 @@ export class Engine {
    * gateway.
    */
   async start(): Promise<GatewayStorages> {
-    await loadZstd()
     this.#storages = await GatewayStorages.open(this.backend, this.#topic, (account, topic, ms) =>
       this.admission.quotaOf(account)?.sends.throttle(topic, ms)
     )

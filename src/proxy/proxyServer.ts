@@ -8,7 +8,6 @@ import {
   type TlsSettings,
   withMemoryBudget
 } from '../platform/index.ts'
-import { loadZstd } from '../protocol/index.ts'
 import { serverLimitsOn } from '../remoting/index.ts'
 import { ProxyAccess } from './access.ts'
 import { Clients, type ClientsListener } from './clients/clients.ts'
@@ -175,7 +174,6 @@ export class ProxyServer {
   async start(): Promise<void> {
     const { settings, platform, logger, tls } = this.#options
     const admission = this.#admission
-    await loadZstd()
     // Choose now, so that a cluster that starts later causes no doubt.
     this.#client.nameServers.cluster().catch(() => {})
     await this.#server.start({

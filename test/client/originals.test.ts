@@ -27,7 +27,7 @@ import {
   TraceMessageKind,
   TraceOutcome
 } from '../../src/client/trace/traceRecords.ts'
-import { compareText, MessageSysFlag, unpackBody } from '../../src/protocol/index.ts'
+import { compareText, hasZstd, MessageSysFlag, unpackBody } from '../../src/protocol/index.ts'
 import { decodeLz4 } from '../../src/protocol/messages/lz4.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 
@@ -121,14 +121,14 @@ t.test('bodies are unpacked whichever of the compressions made them', async t =>
   t.strictSame(unpackBody(bytes('packedZLIB'), flagOf(0)).body, plain, 'as clients before 5.0')
   t.equal(crc32(unpackBody(bytes('largeLZ4'), flagOf(compressionLz4)).body), encodings.largeCrc)
   const zstd = unpackBody(bytes('packedZSTD'), flagOf(compressionZstd))
-  const hasZstd = 'zstdDecompressSync' in (await import('node:zlib'))
-  t.strictSame(zstd.body, hasZstd ? plain : bytes('packedZSTD'))
-  t.equal(zstd.undecoded, hasZstd ? null : 'ZSTD')
+  // A broker of another test in this process may have loaded a decoder.
+  t.strictSame(zstd.body, hasZstd() ? plain : bytes('packedZSTD'))
+  t.equal(zstd.undecoded, hasZstd() ? null : 'ZSTD')
 
   const zlib = compressorOf('zlib', 9)
   t.strictSame(unpackBody(zlib.pack(plain), zlib.sysFlag), { body: plain, undecoded: null })
   t.throws(() => compressorOf('zlib', 10), { code: 'BAD_ARGUMENT' })
-  if (hasZstd) {
+  if ('zstdCompressSync' in (await import('node:zlib'))) {
     const own = compressorOf('zstd', 3)
     t.strictSame(unpackBody(own.pack(plain), own.sysFlag), { body: plain, undecoded: null })
   } else t.throws(() => compressorOf('zstd', 3), { code: 'BAD_ARGUMENT' })

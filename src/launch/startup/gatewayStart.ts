@@ -7,7 +7,7 @@ import {
   type Platform,
   reasonOf
 } from '../../platform/index.ts'
-import { ResponseCode } from '../../protocol/index.ts'
+import { loadZstd, ResponseCode } from '../../protocol/index.ts'
 import { inSource, openLogging, readEnvironment, serverPlatform } from './environment.ts'
 import { main, serve } from './lifetime.ts'
 import { manageMemory, withMemoryPart } from './memory.ts'
@@ -63,6 +63,7 @@ export async function runGateway<Settings extends { namesrvAddr?: string | undef
     const logger = logging.logger(program.protocol.toLowerCase())
     const platform = withMemoryPart(await serverPlatform(logger), 'gateway')
     manageMemory(platform.host, ['gateway'], logger)
+    await loadZstd()
     const { clock, disk, network } = platform
     const defaultFile = join(environment.rocketmqHome, 'conf', program.file)
     const file = options.configFile ?? ((await disk.exists(defaultFile)) ? defaultFile : null)

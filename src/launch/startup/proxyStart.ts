@@ -7,6 +7,7 @@ import {
   type Platform,
   type TlsSettings
 } from '../../platform/index.ts'
+import { loadZstd } from '../../protocol/index.ts'
 import { ProxyServer, type ProxySettings, parseProxySettings } from '../../proxy/index.ts'
 import { withInternalAddresses } from '../../remoting/index.ts'
 import { inSource, tlsOfEnvironment } from './environment.ts'
@@ -55,6 +56,7 @@ export async function openProxy(
   ])
   logger.info('Proxy starting', { mode: settings.proxyMode, nameServers })
   const { network } = withInternalAddresses(createRealPlatform(tls))
+  await loadZstd()
   return new ProxyServer({
     nameServers,
     settings,
