@@ -1,9 +1,11 @@
 import net from 'node:net'
 import tls from 'node:tls'
 import {
+  declarations,
   decodeCommand,
   FrameReader,
   isOtherGroup,
+  mayGetNoResponse,
   type RemotingCommand,
   RequestCode
 } from '../../../src/protocol/index.ts'
@@ -23,10 +25,12 @@ const LYING_MS = 300
 export const TARGET_NAME = 'RaftNode00'
 
 /**
- * Whether a request may get no response: an END_TRANSACTION that decides nothing, or an offset
- * query for another group, because clients take any error for a missing offset.
+ * Whether a request may get no response: an END_TRANSACTION that decides nothing, an offset query
+ * for another group, or a request whose client may take any error for a result.
  */
-function mayBeSilent({ code, extFields }: RemotingCommand): boolean {
+function mayBeSilent(command: RemotingCommand): boolean {
+  const { code, extFields } = command
+  if (declarations.get(code)?.silenceForGo) return mayGetNoResponse(command)
   if (code !== RequestCode.QUERY_CONSUMER_OFFSET) return code === RequestCode.END_TRANSACTION
   return isOtherGroup(extFields?.['bname'] || extFields?.['n'] || '', TARGET_NAME)
 }

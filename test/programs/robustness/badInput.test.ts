@@ -1,4 +1,5 @@
 // tier: thorough (a long series of cases)
+
 import { deflateSync } from 'node:zlib'
 import t, { type Test } from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'
@@ -6,6 +7,7 @@ import { createRealPlatform } from '../../../src/platform/index.ts'
 import {
   encodeBatch,
   encodeCommand,
+  LanguageCode,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
@@ -274,6 +276,7 @@ t.test('pulls from positions that do not exist', async t => {
   for (let n = 0; n < 3; n++) await client.send('T', `m${n}`)
   const codeOf = async (response: Promise<RemotingCommand>): Promise<number> =>
     (await response).code
+  client.language = LanguageCode.JAVA
   for (const version of [OLD, NEW]) {
     client.version = version
     const bad = version === NEW ? ResponseCode.INVALID_PARAMETER : ResponseCode.SYSTEM_ERROR
