@@ -97,11 +97,15 @@ export function rejectionError(
     text.startsWith('timer message illegal, the delay time') && !text.includes('timerMaxDelaySec')
       ? `. The brokers' timerMaxDelaySec sets the limit`
       : ''
-  return refusal(address, responseCode, text + hint)
+  return exactRejectionError(address, responseCode, text + hint)
 }
 
 /** Returns REFUSED with exactly this text. */
-export function refusal(address: string, responseCode: number, text: string): ClientError {
+export function exactRejectionError(
+  address: string,
+  responseCode: number,
+  text: string
+): ClientError {
   return new ClientError('REFUSED', text, { responseCode, address })
 }
 

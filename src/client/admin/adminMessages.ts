@@ -9,7 +9,7 @@ import {
 import { isFailoverError } from '../cluster/failoverRetries.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
 import { anyAddress, type BrokerData, type TopicRoute } from '../cluster/route.ts'
-import { asError, badArgument, ClientError, refusal } from '../errors.ts'
+import { asError, badArgument, ClientError, exactRejectionError } from '../errors.ts'
 import { type ReceivedMessage, readMessages } from '../message/received.ts'
 import { tagSubscription } from '../message/subscription.ts'
 import { offsetByTime, queryBoundaryOffset, queueFields } from '../read/offsets.ts'
@@ -277,11 +277,15 @@ export class MessageAdmin extends AdminPart {
       )
       if (response.code === ResponseCode.QUERY_NOT_FOUND) return []
       if (response.code !== ResponseCode.SUCCESS)
-        throw refusal(address, response.code, response.remark ?? `code ${response.code}`)
+        throw exactRejectionError(
+          address,
+          response.code,
+          response.remark ?? `code ${response.code}`
+        )
       // Only an incomplete result has a remark.
       if (response.remark) {
         if (query.onIncomplete === undefined)
-          throw refusal(address, ResponseCode.SYSTEM_ERROR, response.remark)
+          throw exactRejectionError(address, ResponseCode.SYSTEM_ERROR, response.remark)
         query.onIncomplete(response.remark)
       }
       return readMessages(response.body, broker.brokerName)

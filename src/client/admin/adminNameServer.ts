@@ -1,7 +1,7 @@
 import { RequestCode, ResponseCode } from '../../protocol/index.ts'
 import { brokerDataOf, readTopicRoute } from '../cluster/bodies.ts'
 import type { BrokerData, TopicRoute } from '../cluster/route.ts'
-import { refusal } from '../errors.ts'
+import { exactRejectionError } from '../errors.ts'
 import { AdminPart } from './adminPart.ts'
 import { groupsIn, type Membership, readMembership } from './membership.ts'
 
@@ -112,7 +112,7 @@ export class NameServerAdmin extends AdminPart {
     const { address, command } = await this.instance.nameServers.call(code, { namespace, key })
     if (command.code === ResponseCode.QUERY_NOT_FOUND) return null
     if (command.code === ResponseCode.SUCCESS) return command.header.value ?? null
-    throw refusal(address, command.code, command.remark ?? 'the entry cannot be read')
+    throw exactRejectionError(address, command.code, command.remark ?? 'the entry cannot be read')
   }
 
   /**

@@ -6,7 +6,7 @@ import {
   TopicQueueMappingDetail
 } from '../../protocol/index.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
-import { refusal } from '../errors.ts'
+import { exactRejectionError } from '../errors.ts'
 import { TEMPLATE_TOPIC } from '../send/sendRequest.ts'
 import { AdminPart } from './adminPart.ts'
 import type * as Responses from './adminResponses.ts'
@@ -117,7 +117,7 @@ export class TopicAdmin extends AdminPart {
     const fields = { topic, queueId, ...range, consumerGroup }
     const response = await this.caller.request(broker, code, fields)
     if (response.body === null && response.remark !== null)
-      throw refusal(broker, response.code, response.remark)
+      throw exactRejectionError(broker, response.code, response.remark)
     return response.decodeBody()
   }
 

@@ -9,7 +9,7 @@ import {
   response as responseOf,
   TopicRouteData
 } from '../../protocol/index.ts'
-import { ClientError, refusal, throwAll } from '../errors.ts'
+import { ClientError, exactRejectionError, throwAll } from '../errors.ts'
 import type { ResolvedOptions } from '../options.ts'
 import { readBody } from './bodies.ts'
 import { type Caller, type CallOptions, type ResponseOf, typedResponse } from './caller.ts'
@@ -236,7 +236,7 @@ export class NameServers {
     const response = await this.call<C, F>(code, fields, options)
     const { code: status, remark } = response.command
     if (status === ResponseCode.SUCCESS) return response
-    throw refusal(response.address, status, remark ?? `code ${status}`)
+    throw exactRejectionError(response.address, status, remark ?? `code ${status}`)
   }
 
   /** Sends further reads to this name server. */

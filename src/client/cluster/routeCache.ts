@@ -5,7 +5,7 @@ import {
   ResponseCode,
   SystemTopic
 } from '../../protocol/index.ts'
-import { ClientError, nullOnCode, refusal } from '../errors.ts'
+import { ClientError, exactRejectionError, nullOnCode } from '../errors.ts'
 import { readTopicRoute } from './bodies.ts'
 import { LeaderWatch } from './leaderWatch.ts'
 import type { NameServers } from './nameServers.ts'
@@ -247,7 +247,7 @@ export class RouteCache {
       throw new ClientError('BAD_ARGUMENT', message, { responseCode: command.code, address })
     }
     if (command.code !== ResponseCode.SUCCESS)
-      throw refusal(address, command.code, command.remark ?? `code ${command.code}`)
+      throw exactRejectionError(address, command.code, command.remark ?? `code ${command.code}`)
     const route = readTopicRoute(topic, command.body, address)
     if (known !== undefined || this.#ensureCapacity()) {
       const isUsed = known?.isUsed ?? false
