@@ -16,7 +16,7 @@ const EXTRA_BYTES = 200
 /** Maximum interval between checks of the limits, which may change, ms. */
 const RECHECK_MS = 1_000
 
-/** What the rates of one account depend on. */
+/** The dependencies of one account's rates. */
 export interface RateSources {
   readonly clock: Clock
   limits(): QuotaLimits

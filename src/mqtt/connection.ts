@@ -28,7 +28,7 @@ const LINGER_MS = 3_000
 /** Timeout for CONNECT, ms. */
 const CONNECT_WITHIN_MS = 10_000
 
-/** What all connections of a gateway share. */
+/** The state that all connections of a gateway share. */
 export interface ConnectionParts extends Pick<Engine, 'inputs' | 'outputs' | 'deliveries'> {
   readonly reader: PacketReader
   readonly flusher: OutputFlusher

@@ -1,5 +1,5 @@
 /**
- * What each client can do, by the language and version that it declares. No other file compares a
+ * The abilities of each client, by its declared language and version. No other file compares a
  * language. `npm run docs:reference` generates "Clients at risk" in docs/start/clients.md from it.
  */
 import { type ClientVersion, OWN_LANGUAGE, OWN_VERSION } from './frames/command.ts'

@@ -10,7 +10,7 @@ import type { WholeLog } from './read/wholeLog.ts'
 import type { StoreClock } from './storeClock.ts'
 import type { Tables } from './tables/tables.ts'
 
-/** What openStore.ts has opened or restored. */
+/** The parts that openStore.ts has opened or restored. */
 export interface StoreResources {
   readonly platform: Platform
   readonly logger: Logger
@@ -26,7 +26,7 @@ export interface StoreResources {
   readonly segmentBytes: number
 }
 
-/** What the background services of one opening share: checkpoints, repairs and retention. */
+/** The shared state of one opening's background services: checkpoints, repairs and retention. */
 export interface StoreContext extends StoreResources {
   readonly clock: Clock
   readonly disk: Disk

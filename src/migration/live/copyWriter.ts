@@ -11,7 +11,7 @@ const ENTRIES_IN_FLIGHT_MAX = 16
 /** Pause while the store applies backpressure, ms. */
 const BUSY_MS = 20
 
-/** What the classes that copy a master's log share. */
+/** The shared state of the classes that copy a master's log. */
 export interface CopyParts {
   readonly store: Store
   readonly clock: Clock

@@ -55,7 +55,7 @@ export interface Accounting {
 
 const NO_ACCOUNTS: Accounting = { isOn: () => false, owners: () => null }
 
-/** What all limits of a broker share. */
+/** The services that all limits of a broker share. */
 interface LimitsHost {
   readonly clock: Clock
   readonly logger: Logger
