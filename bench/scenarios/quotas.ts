@@ -36,8 +36,8 @@ const COST_RATIO_MAX = 1.03
 /** Duration of one measurement of the cost, ms. */
 const SLICE_MS = 200
 const WARM_UP_SECONDS = 5
-/** The code that counts and limits. `metering.js` is left out, because it calls the handlers. */
-const QUOTA_CODE = /\/core\/quotas\/(?!metering)|\/time\/(rate|fairRate)\.js|\/congestion\.js/
+/** The code that counts and limits. `metered.js` is left out, because it calls the handlers. */
+const QUOTA_CODE = /\/features\/quotas\/(?!metered)|\/time\/(rate|fairRate)\.js|\/congestion\.js/
 const PROFILE = join(tmpdir(), `ledgermq-quotas-${process.pid}.cpuprofile`)
 const UNREACHED = {
   sendBytesPerSecond: 2 ** 40,
@@ -235,8 +235,8 @@ async function measureShare(seconds: number): Promise<boolean> {
   const share = [...byFunction.values()].reduce((sum, count) => sum + count, 0) / busy
   const margin = 1.96 * Math.sqrt((share * (1 - share)) / busy)
   console.log(`| all, with the 95 % confidence interval | ${percent(share)} ± ${percent(margin)} |`)
-  // Without a sample, the pattern has missed the code.
-  return share > 0 && 1 / (1 - share - margin) <= COST_RATIO_MAX
+  // Each send is charged, so a profile without that function shows that the code has moved.
+  return byFunction.has('charge') && 1 / (1 - share - margin) <= COST_RATIO_MAX
 }
 
 function cpuPercent({ cpuMicrosPerMessage, messagesPerSecond }: Report, name: string): number {
