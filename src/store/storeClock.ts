@@ -89,7 +89,10 @@ export class StoreClock {
     // Keep the fraction: otherwise many entries within one millisecond would hold the store time
     // back.
     const storeMs = this.#storeMs(logMs)
-    this.#last = { storeMs, logMs }
+    // If the thread was preempted since it read `logMs`, later store times would count that pause
+    // twice, and delayed messages would be delivered early.
+    const hasJumped = storeMs - this.#last.storeMs > logMs - this.#last.logMs + 1
+    this.#last = { storeMs, logMs: hasJumped ? this.#node().timeMs() : logMs }
     return Math.floor(storeMs)
   }
 

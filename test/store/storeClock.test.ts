@@ -22,3 +22,19 @@ t.test('a leader whose clock is behind the last store time continues from there'
   storeClock.begin()
   t.equal(storeClock.storeMs(), stored.storeMs + 9_000, 'at nine tenths of the pace')
 })
+
+t.test('a pause between reading the two clocks does not put store times ahead', async t => {
+  const now = { wallMs: 10 * HOUR_MS, logMs: 8 * HOUR_MS }
+  const pass = (ms: number): void => {
+    now.wallMs += ms
+    now.logMs += ms
+  }
+  const clocks = { timeMs: () => now.logMs, wallMs: () => now.wallMs }
+  const storeClock = new StoreClock(() => clocks, { stored: { storeMs: 0, logMs: 0 } })
+  storeClock.begin()
+  const entryMs = now.logMs
+  pass(50)
+  t.equal(storeClock.nextStoreMs(entryMs), now.wallMs)
+  pass(1)
+  t.equal(storeClock.storeMs(), now.wallMs)
+})
