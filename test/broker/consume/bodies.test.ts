@@ -124,6 +124,9 @@ t.test('a pop has only bodies that its reader can decode', async t => {
     ['first', 'a'.repeat(5000), 'not compressed', 'last'].map(text => [text, 0])
   )
   t.match(await unreadable(), 'Popping in Popped (queue 0, offset 2)')
+  await fill(t, 'Popped')
+  const next = await clientOf(t, JAVA).pop('Popped', { group: 'Popping' })
+  t.equal(decodeStoredMessages(next.body!).length, 2, 'a damaged body does not shorten later pops')
 })
 
 t.test('bodies that overfill a pop come singly afterwards', async t => {

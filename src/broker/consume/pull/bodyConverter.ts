@@ -14,7 +14,7 @@ import { DeliveryPool } from '../../../store/index.ts'
 const RESPONSE_BYTES_MAX = 15 * 1_048_576
 /** Size from which a pull gets no further message, because decompression blocks the event loop. */
 const PULL_BYTES = 1_048_576
-/** Time after a failure for which a group's pops take one message, ms. */
+/** Time after an overfull pop for which a group's pops take one message, ms. */
 const SINGLY_MS = 3_600_000
 /** Maximum number of group and topic pairs in the summary. */
 const NAMED_MAX = 20
@@ -33,6 +33,8 @@ export class BodyConverter {
   readonly #clock: Clock
   /** The last message that could not be converted, by group and topic. Monotonic time, ms. */
   readonly #failures = new BoundedMap<string, { place: string; atMs: number }>(NAMED_MAX)
+  /** The monotonic time of the last overfull pop, by group and topic, ms. */
+  readonly #overfull = new BoundedMap<string, number>(NAMED_MAX)
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -61,8 +63,8 @@ export class BodyConverter {
 
   /** Returns whether a pop must take only one message, because a recent response had no room. */
   popsSingly({ topic, group }: Reader): boolean {
-    const failure = this.#failures.size === 0 ? undefined : this.#failures.get(`${topic}@${group}`)
-    return failure !== undefined && this.#clock.monotonicMs() - failure.atMs < SINGLY_MS
+    const atMs = this.#overfull.size === 0 ? undefined : this.#overfull.get(`${topic}@${group}`)
+    return atMs !== undefined && this.#clock.monotonicMs() - atMs < SINGLY_MS
   }
 
   /**
@@ -86,6 +88,7 @@ export class BodyConverter {
         bytes += message.length - stored.length
         isFull = bytes > RESPONSE_BYTES_MAX && stored !== messages[0]
         if (!isReadable || isFull) this.#recordFailure(stored, reader)
+        if (isFull) this.#overfull.set(`${reader.topic}@${reader.group}`, this.#clock.monotonicMs())
         return isFull ? stored : message
       })
       return Buffer.concat(converted)
