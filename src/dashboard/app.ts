@@ -7,15 +7,16 @@ import { languageDetector } from 'hono/language'
 import { ITSELF } from '../client/parts.ts'
 import { KeyedMutex, type Logger } from '../platform/index.ts'
 import { requireViewer, serveLogin } from './access/login.ts'
-import { apiPathOf } from './access/rules.ts'
+import { apiPathOf, DEAD_LETTER_FILE } from './access/rules.ts'
 import type { Env, Viewers } from './access/viewers.ts'
 import { ActionPages } from './actionPages.ts'
 import type { Assets } from './assets.ts'
+import { exportDeadLetters } from './deadLetters/exportDeadLetters.ts'
 import { BusyError, isDenial, NotFoundError, TextError } from './errors.ts'
 import { failureText } from './failures.ts'
 import { openApiOf } from './openApi.ts'
 import type { Data } from './page.ts'
-import { ACTIONS, DOWNLOADS, MORE_DATA, PAGES } from './pages.ts'
+import { ACTIONS, DATA, PAGES } from './pages.ts'
 import { queryOf, Responder } from './responder.ts'
 import type { Runner } from './runner.ts'
 import { sendFile } from './sendFile.ts'
@@ -117,10 +118,10 @@ function prepareRequests(app: Hono<Env>, { sources, basePath, isPrivate }: AppOp
 
 /** Serves each page, its data in the API, and the downloads. */
 function servePages(app: Hono<Env>, responder: Responder, viewers: Viewers): void {
-  const api = openApiOf([...PAGES, ...MORE_DATA], ACTIONS, `${responder.basePath}/api`)
+  const api = openApiOf(DATA, ACTIONS, `${responder.basePath}/api`)
   app.get('/api/openapi.json', context => context.json(api))
   const searches = new KeyedMutex()
-  for (const data of [...PAGES, ...MORE_DATA])
+  for (const data of DATA)
     app.get(apiPathOf(data.path), async context =>
       context.json(await loadData(data, context, searches))
     )
@@ -150,10 +151,9 @@ function servePages(app: Hono<Env>, responder: Responder, viewers: Viewers): voi
       'content-disposition': 'attachment; filename="cluster.json"'
     })
   })
-  for (const { path, load } of DOWNLOADS)
-    app.get(`/api${path}`, async context =>
-      sendFile(context, await load(context.get('source'), queryOf(context)))
-    )
+  app.get(DEAD_LETTER_FILE, context =>
+    sendFile(context, exportDeadLetters(context.get('source'), queryOf(context)))
+  )
 }
 
 function serveActions(app: Hono<Env>, responder: Responder, runner: Runner): void {

@@ -52,12 +52,6 @@ export interface Data {
 }
 
 /** A file that `/api` returns. */
-export interface Download {
-  /** Path with parameters as `:name`. */
-  readonly path: string
-  readonly load: (source: ClusterSource, query: PageQuery) => FileContent
-}
-
 export interface FileContent {
   readonly name: string
   /** Media type. */

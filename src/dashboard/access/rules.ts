@@ -1,19 +1,20 @@
-import { DOWNLOADS, MORE_DATA, PAGES } from '../pages.ts'
+import { DATA, PAGES } from '../pages.ts'
 import type { Role } from './accounts.ts'
+
+/** Route of the dead letters with the field `ids`, or those that their page selects. */
+export const DEAD_LETTER_FILE = '/api/dead-letters/:group/export'
+
+/** Routes that return files, which the audit trail records. */
+export const DOWNLOAD_ROUTES: readonly string[] = [DEAD_LETTER_FILE, '/api/export']
 
 /** Routes that change nothing and show no secret. */
 const READER_ROUTES: ReadonlySet<string> = new Set([
   ...PAGES.map(({ path }) => path),
-  ...[...PAGES, ...MORE_DATA, ...DOWNLOADS].map(({ path }) => apiPathOf(path)),
+  ...DATA.map(({ path }) => apiPathOf(path)),
+  DEAD_LETTER_FILE,
   '/api/export',
   '/api/openapi.json'
 ])
-
-/** Routes that return files, which the audit trail records. */
-export const DOWNLOAD_ROUTES: readonly string[] = [
-  ...DOWNLOADS.map(({ path }) => apiPathOf(path)),
-  '/api/export'
-]
 
 /** Returns the route of a page's data. */
 export function apiPathOf(path: string): string {

@@ -4,20 +4,18 @@ import { isText } from '../texts/texts.ts'
 import { actionLink, search, table } from '../views/html.ts'
 import { type Acl, aclResponse, loadAcl, type Policy, type User } from './acl.ts'
 
-export const ACL_PAGES = [
-  page({
-    path: '/acl',
-    summary: 'Users of the brokers and their policies, without passwords',
-    fields: { q: 'text that a name, subject or resource must contain' },
-    response: aclResponse,
-    load: loadAcl,
-    show: (acl, view) => ({
-      title: view.translate('Access control'),
-      links: html`${actionLink(view, 'createUser', 'Create user')}${actionLink(view, 'createPolicy', 'Create policy')}`,
-      body: aclBody(acl, view)
-    })
+export const ACL_PAGE = page({
+  path: '/acl',
+  summary: 'Users of the brokers and their policies, without passwords',
+  fields: { q: 'text that a name, subject or resource must contain' },
+  response: aclResponse,
+  load: loadAcl,
+  show: (acl, view) => ({
+    title: view.translate('Access control'),
+    links: html`${actionLink(view, 'createUser', 'Create user')}${actionLink(view, 'createPolicy', 'Create policy')}`,
+    body: aclBody(acl, view)
   })
-]
+})
 
 function aclBody({ isOn, users, policies }: Acl, view: View): Html {
   const { translate } = view

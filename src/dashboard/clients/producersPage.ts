@@ -3,16 +3,15 @@ import { PAGINATION_FIELDS, page } from '../page.ts'
 import { noWrap, pager, search, table, time, UNKNOWN } from '../views/html.ts'
 import { loadProducers, producersResponse } from './producers.ts'
 
-export const PRODUCER_PAGES = [
-  page({
-    path: '/producers',
-    summary: 'Connected producers of all groups',
-    fields: PAGINATION_FIELDS,
-    response: producersResponse,
-    load: loadProducers,
-    show: (part, view) => ({
-      title: view.translate('Producers'),
-      body: html`${search(view, 'Search by group, id or address')}
+export const PRODUCER_PAGE = page({
+  path: '/producers',
+  summary: 'Connected producers of all groups',
+  fields: PAGINATION_FIELDS,
+  response: producersResponse,
+  load: loadProducers,
+  show: (part, view) => ({
+    title: view.translate('Producers'),
+    body: html`${search(view, 'Search by group, id or address')}
 ${table(
   view,
   {
@@ -28,6 +27,5 @@ ${table(
     { title: 'Last heartbeat', of: ({ lastMs }) => time(lastMs) }
   ]
 )}${pager(view, part)}`
-    })
   })
-]
+})

@@ -3,16 +3,14 @@ import { type Html, page, type View } from '../page.ts'
 import { actionLink, definitionList, search, table } from '../views/html.ts'
 import { type BrokerDetails, brokerResponse, loadBroker } from './broker.ts'
 
-export const BROKER_PAGES = [
-  page({
-    path: '/brokers/:address',
-    summary: 'Settings and runtime statistics of a broker, host:port',
-    fields: { q: 'text that names must contain' },
-    response: brokerResponse,
-    load: loadBroker,
-    show: (broker, view) => ({ title: broker.address, body: brokerBody(broker, view) })
-  })
-]
+export const BROKER_PAGE = page({
+  path: '/brokers/:address',
+  summary: 'Settings and runtime statistics of a broker, host:port',
+  fields: { q: 'text that names must contain' },
+  response: brokerResponse,
+  load: loadBroker,
+  show: (broker, view) => ({ title: broker.address, body: brokerBody(broker, view) })
+})
 
 type Pair = BrokerDetails['settings'][number]
 type Share = BrokerDetails['memory'][number]

@@ -26,24 +26,22 @@ import type { ProxyRow } from './proxies.ts'
 /** Brokers report the bound of a bucket. The one after this also stands for all longer times. */
 const LATENCY_BOUND_MS_MAX = 60_000
 
-export const CLUSTER_PAGES = [
-  page({
-    path: '/',
-    summary: 'What needs attention, and broker groups with their members',
-    response: clusterResponse.extend({ attention: attentionResponse }),
-    load: async source => {
-      const [cluster, attention] = await Promise.all([loadCluster(source), loadAttention(source)])
-      return { ...cluster, attention }
-    },
-    show: ({ groups, proxies, attention }, view) => ({
-      title: view.translate('Cluster'),
-      body: html`${attentionList(attention, outages({ groups, proxies }, view), view)}
+export const CLUSTER_PAGE = page({
+  path: '/',
+  summary: 'What needs attention, and broker groups with their members',
+  response: clusterResponse.extend({ attention: attentionResponse }),
+  load: async source => {
+    const [cluster, attention] = await Promise.all([loadCluster(source), loadAttention(source)])
+    return { ...cluster, attention }
+  },
+  show: ({ groups, proxies, attention }, view) => ({
+    title: view.translate('Cluster'),
+    body: html`${attentionList(attention, outages({ groups, proxies }, view), view)}
 ${upgrades(groups, view).map(text => html`<p class="notice held">${withCommands(text)}</p>`)}
 ${groups.map(group => brokerGroup(group, view))}
 ${proxies.length === 0 ? '' : proxyTable(proxies, view)}`
-    })
   })
-]
+})
 
 /** Returns a sentence for each member, group and proxy that is not fully up. */
 function outages({ groups, proxies }: Cluster, { translate }: View): string[] {

@@ -1,7 +1,7 @@
 import { html } from 'hono/html'
 import { MESSAGES_FIELDS } from '../messages/messages.ts'
 import { messageColumns, moreFilters, olderLink } from '../messages/messageTable.ts'
-import { type Download, type Html, PAGINATION_FIELDS, page, type View } from '../page.ts'
+import { type Html, PAGINATION_FIELDS, page, type View } from '../page.ts'
 import {
   actionLink,
   numberColumn,
@@ -20,7 +20,6 @@ import {
   loadDeadLetters,
   loadGroups
 } from './deadLetters.ts'
-import { exportDeadLetters } from './exportDeadLetters.ts'
 import { reasonTable } from './reasons.ts'
 
 const { topic: _, ...OF_MESSAGES } = MESSAGES_FIELDS
@@ -65,12 +64,6 @@ ${table(view, { rows: part.rows, empty: 'No dead letters.' }, [
     }
   })
 ]
-
-/** The dead letters with the field `ids`, or those that the fields of the page select. */
-export const DEAD_LETTER_FILE: Download = {
-  path: '/dead-letters/:group/export',
-  load: exportDeadLetters
-}
 
 function pathOf({ to }: View, group: string): string {
   return to(`/dead-letters/${encodeURIComponent(group)}`)

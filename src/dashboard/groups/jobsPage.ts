@@ -33,24 +33,22 @@ const jobsResponse = z.object({
 })
 export type Jobs = z.output<typeof jobsResponse>
 
-export const GROUP_JOB_PAGES = [
-  page({
-    path: '/groups/:group/jobs/:topic',
-    summary: "A consumer group's jobs in a topic, by state",
-    fields: {
-      state: `${JOB_STATES.join(', ')}; default: waiting`,
-      after: '`next` of the previous page'
-    },
-    response: jobsResponse,
-    isSearch: true,
-    load: loadJobs,
-    show: (jobs, view) => ({
-      title: view.translate('Jobs of {0} in {1}', view.query.of('group'), view.query.of('topic')),
-      links: pauseLinks(view.query.of('group'), jobs.pause, view),
-      body: jobsBody(jobs, view)
-    })
+export const GROUP_JOB_PAGE = page({
+  path: '/groups/:group/jobs/:topic',
+  summary: "A consumer group's jobs in a topic, by state",
+  fields: {
+    state: `${JOB_STATES.join(', ')}; default: waiting`,
+    after: '`next` of the previous page'
+  },
+  response: jobsResponse,
+  isSearch: true,
+  load: loadJobs,
+  show: (jobs, view) => ({
+    title: view.translate('Jobs of {0} in {1}', view.query.of('group'), view.query.of('topic')),
+    links: pauseLinks(view.query.of('group'), jobs.pause, view),
+    body: jobsBody(jobs, view)
   })
-]
+})
 
 async function loadJobs(source: ClusterSource, query: PageQuery): Promise<Jobs> {
   const [group, topic] = [query.of('group'), query.of('topic')]

@@ -74,31 +74,29 @@ export function keysPath({ group, topic }: { group: string; topic: string }): st
   return `/groups/${encodeURIComponent(group)}/keys/${encodeURIComponent(topic)}`
 }
 
-export const KEY_PAGES = [
-  page({
-    path: '/groups/:group/keys/:topic',
-    summary: 'The pending keys of a consumer group in a topic that is ordered by key',
-    fields: { q: 'only this key' },
-    response: keysResponse,
-    load: (source: ClusterSource, query: PageQuery) =>
-      requireKeys(source, query.of('group'), query.of('topic'), query.of('q') || null),
-    show: ({ group, topic, ...keys }, view) => ({
-      title: view.translate('Keys of {0} in {1}', group, topic),
-      links: html`${actionLink(view, 'rewindKey', 'Rewind a key', { group, topic, key: view.query.of('q') })}`,
-      body: html`${definitionList([
-        [view.translate('Group'), groupLink(view, group)],
-        [view.translate('Topic'), topicLink(view, topic)],
-        [view.translate('Lag'), number(keys.lag)],
-        [view.translate('In flight'), number(keys.inFlight)],
-        [view.translate('Pending keys'), number(keys.keys)],
-        [view.translate('Stuck keys'), number(keys.stuckKeys)],
-        [view.translate('Oldest message'), time(keys.oldestTimestamp)]
-      ])}
+export const KEY_PAGE = page({
+  path: '/groups/:group/keys/:topic',
+  summary: 'The pending keys of a consumer group in a topic that is ordered by key',
+  fields: { q: 'only this key' },
+  response: keysResponse,
+  load: (source: ClusterSource, query: PageQuery) =>
+    requireKeys(source, query.of('group'), query.of('topic'), query.of('q') || null),
+  show: ({ group, topic, ...keys }, view) => ({
+    title: view.translate('Keys of {0} in {1}', group, topic),
+    links: html`${actionLink(view, 'rewindKey', 'Rewind a key', { group, topic, key: view.query.of('q') })}`,
+    body: html`${definitionList([
+      [view.translate('Group'), groupLink(view, group)],
+      [view.translate('Topic'), topicLink(view, topic)],
+      [view.translate('Lag'), number(keys.lag)],
+      [view.translate('In flight'), number(keys.inFlight)],
+      [view.translate('Pending keys'), number(keys.keys)],
+      [view.translate('Stuck keys'), number(keys.stuckKeys)],
+      [view.translate('Oldest message'), time(keys.oldestTimestamp)]
+    ])}
 ${search(view, 'Complete key')}
 ${keyTable(view, { group, topic }, keys.list)}`
-    })
   })
-]
+})
 
 export function keyTable(
   view: View,

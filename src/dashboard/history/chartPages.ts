@@ -15,16 +15,14 @@ import {
 } from './charts.ts'
 import { seriesOf } from './series.ts'
 
-export const CHART_PAGES = [
-  page({
-    path: '/charts',
-    summary: 'Largest topics and consumer groups of a day',
-    fields: TIME_FIELDS,
-    response: chartsResponse,
-    load: loadCharts,
-    show: (charts, view) => ({ title: view.translate('Charts'), body: chartsBody(charts, view) })
-  })
-]
+export const CHART_PAGE = page({
+  path: '/charts',
+  summary: 'Largest topics and consumer groups of a day',
+  fields: TIME_FIELDS,
+  response: chartsResponse,
+  load: loadCharts,
+  show: (charts, view) => ({ title: view.translate('Charts'), body: chartsBody(charts, view) })
+})
 
 /** Time series, for scripts and for the charts on pages. */
 export const HISTORY = {

@@ -60,23 +60,21 @@ const SORTING: Sorting<Pick<JobQueue, 'topic' | 'group' | 'members'>> = {
   byDefault: 'rank'
 }
 
-export const JOB_QUEUE_PAGES = [
-  page({
-    path: '/job-queues',
-    summary: 'Jobs by topic, group and state: groups of workers first, then by lag',
-    fields: { ...PAGINATION_FIELDS, sort: 'topic, group or members, after - for descending order' },
-    response: tablePageSchema(queueRow),
-    isSearch: true,
-    load: loadQueues,
-    show: (part, view) => ({
-      title: view.translate('Jobs'),
-      links: html`<a class="button" href="${view.to('/jobs')}">${view.translate('Recurring jobs')}</a>`,
-      body: html`${search(view, 'Search by name')}
+export const JOB_QUEUE_PAGE = page({
+  path: '/job-queues',
+  summary: 'Jobs by topic, group and state: groups of workers first, then by lag',
+  fields: { ...PAGINATION_FIELDS, sort: 'topic, group or members, after - for descending order' },
+  response: tablePageSchema(queueRow),
+  isSearch: true,
+  load: loadQueues,
+  show: (part, view) => ({
+    title: view.translate('Jobs'),
+    links: html`<a class="button" href="${view.to('/jobs')}">${view.translate('Recurring jobs')}</a>`,
+    body: html`${search(view, 'Search by name')}
 ${part.rows.some(row => row.isPartial) ? html`<p class="warn">${view.translate('There may be more: not all could be counted.')}</p>` : ''}
 ${table(view, { rows: part.rows, empty: view.query.of('q') === '' ? 'Nothing consumed yet.' : 'Nothing matches.', order: orderOf(SORTING, view.query) }, columnsOf(view))}${pager(view, part, 'sort')}`
-    })
   })
-]
+})
 
 async function loadQueues(source: ClusterSource, query: PageQuery): Promise<TablePage<JobQueue>> {
   const waitMs = query.isInteractive === true ? COUNTS_WAIT_MS : undefined

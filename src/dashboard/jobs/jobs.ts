@@ -3,7 +3,7 @@ import { html } from 'hono/html'
 import { z } from 'zod'
 import { jobCommands } from '../../admin/index.ts'
 import { REPEATING_JOB } from '../../protocol/index.ts'
-import { type Action, action, commandLine, labelled, nameField } from '../action.ts'
+import { action, commandLine, labelled, nameField } from '../action.ts'
 import { NotFoundError } from '../errors.ts'
 import { preview } from '../messages/bodies.ts'
 import { matchesSearch, PAGINATION_FIELDS, page, paginate, tablePageSchema } from '../page.ts'
@@ -21,36 +21,35 @@ const jobRow = z.object({
   text: z.string().describe('beginning of the body')
 })
 
-export const JOB_PAGES = [
-  page({
-    path: '/jobs',
-    summary: 'Recurring jobs, by topic and name',
-    fields: PAGINATION_FIELDS,
-    response: tablePageSchema(jobRow),
-    load: async ({ admin }, query) => {
-      const all = await admin.jobs.repeating()
-      const found = all.filter(({ topic, name }) => matchesSearch(`${topic} ${name}`, query))
-      const part = paginate(found, query)
-      const rows = part.rows.map(
-        ({ topic, name, cron, timeZone, nextAtMs, endAtMs, account, isSuspended, body }) => {
-          return {
-            topic,
-            name,
-            cron,
-            timeZone,
-            nextAtMs,
-            endAtMs,
-            account,
-            isSuspended,
-            text: preview(Buffer.from(body))
-          }
+export const JOB_PAGE = page({
+  path: '/jobs',
+  summary: 'Recurring jobs, by topic and name',
+  fields: PAGINATION_FIELDS,
+  response: tablePageSchema(jobRow),
+  load: async ({ admin }, query) => {
+    const all = await admin.jobs.repeating()
+    const found = all.filter(({ topic, name }) => matchesSearch(`${topic} ${name}`, query))
+    const part = paginate(found, query)
+    const rows = part.rows.map(
+      ({ topic, name, cron, timeZone, nextAtMs, endAtMs, account, isSuspended, body }) => {
+        return {
+          topic,
+          name,
+          cron,
+          timeZone,
+          nextAtMs,
+          endAtMs,
+          account,
+          isSuspended,
+          text: preview(Buffer.from(body))
         }
-      )
-      return { ...part, rows }
-    },
-    show: (part, view) => ({
-      title: view.translate('Recurring jobs'),
-      body: html`${search(view, 'Search by name')}
+      }
+    )
+    return { ...part, rows }
+  },
+  show: (part, view) => ({
+    title: view.translate('Recurring jobs'),
+    body: html`${search(view, 'Search by name')}
 ${table(view, { rows: part.rows, empty: 'No recurring jobs.' }, [
   {
     title: 'Job name',
@@ -74,32 +73,29 @@ ${table(view, { rows: part.rows, empty: 'No recurring jobs.' }, [
     of: ({ topic, name }) => actionLink(view, 'removeRepeatingJob', 'Delete', { topic, name })
   }
 ])}${pager(view, part)}`
-    })
   })
-]
+})
 
-export const JOB_ACTIONS: readonly Action[] = [
-  action({
-    name: 'removeRepeatingJob',
-    title: 'Delete recurring job',
-    fields: z.object({ topic: nameField('Topic'), name: labelled(z.string().min(1), 'Job name') }),
-    isComplete: true,
-    isDangerous: true,
-    effect: async ({ topic, name }, { source, translate }) => {
-      const job = (await source.admin.jobs.repeating(topic)).find(each => each.name === name)
-      if (job === undefined) throw new NotFoundError('{0} has no recurring job {1}', [topic, name])
-      return [
-        translate(
-          '{0} receives no further messages of {1} ({2}, {3}).',
-          topic,
-          name,
-          job.cron,
-          job.timeZone
-        ),
-        translate('An application that defines the job at startup will recreate it.')
-      ]
-    },
-    commands: async named => [commandLine(jobCommands.removeRepeatingJob, named)],
-    next: () => '/jobs'
-  })
-]
+export const removeRepeatingJob = action({
+  name: 'removeRepeatingJob',
+  title: 'Delete recurring job',
+  fields: z.object({ topic: nameField('Topic'), name: labelled(z.string().min(1), 'Job name') }),
+  isComplete: true,
+  isDangerous: true,
+  effect: async ({ topic, name }, { source, translate }) => {
+    const job = (await source.admin.jobs.repeating(topic)).find(each => each.name === name)
+    if (job === undefined) throw new NotFoundError('{0} has no recurring job {1}', [topic, name])
+    return [
+      translate(
+        '{0} receives no further messages of {1} ({2}, {3}).',
+        topic,
+        name,
+        job.cron,
+        job.timeZone
+      ),
+      translate('An application that defines the job at startup will recreate it.')
+    ]
+  },
+  commands: async named => [commandLine(jobCommands.removeRepeatingJob, named)],
+  next: () => '/jobs'
+})

@@ -20,39 +20,37 @@ const delayedResponse = z.object({
 })
 type Delayed = z.output<typeof delayedResponse>
 
-export const DELAYED_PAGES = [
-  page({
-    path: '/delayed',
-    summary: 'Messages that are not due yet, or that wait for a retry',
-    fields: {
-      topic: 'name of the topic; without it, only counts are returned',
-      group: "lists this group's retries instead",
-      from: 'earliest due time, ms since 1970',
-      after: '`next` of the previous page'
-    },
-    response: delayedResponse,
-    isSearch: true,
-    load: loadDelayed,
-    show: (delayed, view) => {
-      const { translate, query } = view
-      const [topic, group] = [query.of('topic').trim(), query.of('group').trim()]
-      if (topic === '')
-        return { title: translate('Delayed messages'), body: topicTable(delayed, view) }
-      return {
-        title:
-          group === ''
-            ? translate('Delayed messages of {0}', topic)
-            : translate('Waiting retries of {0} in {1}', group, topic),
-        body: jobTable(
-          delayed,
-          { group, state: stateOf(group) },
-          view.to('/delayed', { topic, group, after: delayed.next }),
-          view
-        )
-      }
+export const DELAYED_PAGE = page({
+  path: '/delayed',
+  summary: 'Messages that are not due yet, or that wait for a retry',
+  fields: {
+    topic: 'name of the topic; without it, only counts are returned',
+    group: "lists this group's retries instead",
+    from: 'earliest due time, ms since 1970',
+    after: '`next` of the previous page'
+  },
+  response: delayedResponse,
+  isSearch: true,
+  load: loadDelayed,
+  show: (delayed, view) => {
+    const { translate, query } = view
+    const [topic, group] = [query.of('topic').trim(), query.of('group').trim()]
+    if (topic === '')
+      return { title: translate('Delayed messages'), body: topicTable(delayed, view) }
+    return {
+      title:
+        group === ''
+          ? translate('Delayed messages of {0}', topic)
+          : translate('Waiting retries of {0} in {1}', group, topic),
+      body: jobTable(
+        delayed,
+        { group, state: stateOf(group) },
+        view.to('/delayed', { topic, group, after: delayed.next }),
+        view
+      )
     }
-  })
-]
+  }
+})
 
 async function loadDelayed(source: ClusterSource, query: PageQuery): Promise<Delayed> {
   const [topic, group] = [query.of('topic').trim(), query.of('group').trim()]

@@ -30,32 +30,28 @@ const findResponse = z.object({
 })
 export type Found = z.output<typeof findResponse>
 
-export const FIND_PAGES = [
-  page({
-    path: '/find',
-    summary: 'Messages with a key or id in all topics, with their states',
-    fields: {
-      q: 'a whole key or deduplication key, or one of the two ids of a message',
-      after: 'see `next`'
-    },
-    response: findResponse,
-    isSearch: true,
-    load: loadFound,
-    show: (found, view) => {
-      const key = view.query.of('q').trim()
-      const { rows, hasMore, next, failures } = found
-      const isSingle = rows.length === 1 && !hasMore && next === '' && failures.length === 0
-      return {
-        title:
-          key === ''
-            ? view.translate('Find by key or id')
-            : view.translate('Messages with {0}', key),
-        body: foundBody(key, found, view),
-        ...(isSingle ? { redirect: view.to(messagePath(rows[0]!.id)) } : {})
-      }
+export const FIND_PAGE = page({
+  path: '/find',
+  summary: 'Messages with a key or id in all topics, with their states',
+  fields: {
+    q: 'a whole key or deduplication key, or one of the two ids of a message',
+    after: 'see `next`'
+  },
+  response: findResponse,
+  isSearch: true,
+  load: loadFound,
+  show: (found, view) => {
+    const key = view.query.of('q').trim()
+    const { rows, hasMore, next, failures } = found
+    const isSingle = rows.length === 1 && !hasMore && next === '' && failures.length === 0
+    return {
+      title:
+        key === '' ? view.translate('Find by key or id') : view.translate('Messages with {0}', key),
+      body: foundBody(key, found, view),
+      ...(isSingle ? { redirect: view.to(messagePath(rows[0]!.id)) } : {})
     }
-  })
-]
+  }
+})
 
 async function loadFound(source: ClusterSource, query: PageQuery): Promise<Found> {
   const key = query.of('q').trim().slice(0, KEY_MAX)

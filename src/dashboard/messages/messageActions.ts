@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { queryMsgById } from '../../admin/index.ts'
 import { compareText } from '../../client/index.ts'
-import { type Action, action, commandLine, labelled, nameField, type ResultOf } from '../action.ts'
+import { action, commandLine, labelled, nameField, type ResultOf } from '../action.ts'
 import { TextError } from '../errors.ts'
 import { connections } from '../groups/groups.ts'
 import type { ClusterSource } from '../source.ts'
@@ -12,7 +12,7 @@ import { loadMessageStates } from './remedyActions.ts'
 /** Consuming a message directly does not end these states, so it would be delivered once more. */
 const OPEN_STATES: readonly State[] = ['dead', 'held', 'retry', 'rateLimited', 'delayed']
 
-const consumeMessage = action({
+export const consumeMessage = action({
   name: 'consumeMessage',
   title: 'Consume again',
   fields: z.object({
@@ -62,8 +62,6 @@ function consumerResult(resultOf: ResultOf) {
   const { type: _, ...response } = result
   return response
 }
-
-export const MESSAGE_ACTIONS: readonly Action[] = [consumeMessage]
 
 /** Returns the requested member of a group, else its first one. Rejects if it is not connected. */
 async function memberOf(source: ClusterSource, group: string, requested?: string): Promise<string> {

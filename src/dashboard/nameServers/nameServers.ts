@@ -21,27 +21,25 @@ const nameServersResponse = z.object({
   usesTls: z.boolean().describe('whether connections to name servers and brokers are encrypted')
 })
 
-export const NAME_SERVER_PAGES = [
-  page({
-    path: '/name-servers',
-    summary: 'Name servers that the console can show',
-    response: nameServersResponse,
-    load: async source => ({
-      rows: await Promise.all(source.sources.names.map(name => rowOf(source, name))),
-      usesTls: source.sources.usesTls
-    }),
-    show: ({ rows, usesTls }, view) => ({
-      title: view.translate('Name servers'),
-      links: html`${actionLink(view, 'addNameServers', 'Add name servers')}`,
-      body: html`${table(view, { rows, empty: 'Nothing matches.' }, [
-        { title: 'Name servers', of: ({ nameServers }) => nameServers.replaceAll(';', ', ') },
-        { title: 'Clusters', of: ({ clusters }) => clusters.join(', ') },
-        { title: 'State', of: row => state(row, view) },
-        { title: 'Actions', of: row => links(row, view) }
-      ])}${connections(usesTls, view)}`
-    })
+export const NAME_SERVER_PAGE = page({
+  path: '/name-servers',
+  summary: 'Name servers that the console can show',
+  response: nameServersResponse,
+  load: async source => ({
+    rows: await Promise.all(source.sources.names.map(name => rowOf(source, name))),
+    usesTls: source.sources.usesTls
+  }),
+  show: ({ rows, usesTls }, view) => ({
+    title: view.translate('Name servers'),
+    links: html`${actionLink(view, 'addNameServers', 'Add name servers')}`,
+    body: html`${table(view, { rows, empty: 'Nothing matches.' }, [
+      { title: 'Name servers', of: ({ nameServers }) => nameServers.replaceAll(';', ', ') },
+      { title: 'Clusters', of: ({ clusters }) => clusters.join(', ') },
+      { title: 'State', of: row => state(row, view) },
+      { title: 'Actions', of: row => links(row, view) }
+    ])}${connections(usesTls, view)}`
   })
-]
+})
 
 function connections(usesTls: boolean, view: View): Html {
   const { translate } = view

@@ -51,7 +51,7 @@ function textOf(limits: QuotaLimits, kind: QuotaKind): string {
   return limit === undefined ? 'default' : limitText(kind, limit)
 }
 
-const changeQuotas = action({
+export const changeQuotas = action({
   name: 'changeQuotas',
   title: 'Change quotas',
   fields: z.object({
@@ -95,5 +95,3 @@ const changeQuotas = action({
   },
   next: () => '/quotas'
 })
-
-export const QUOTA_ACTIONS = [changeQuotas]

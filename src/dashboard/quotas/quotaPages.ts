@@ -12,20 +12,18 @@ import {
   quotasResponse
 } from './quotas.ts'
 
-export const QUOTA_PAGES = [
-  page({
-    path: '/quotas',
-    summary: 'Quotas of accounts and their usage, in each broker group',
-    fields: { q: 'text that an account must contain' },
-    response: quotasResponse,
-    load: loadQuotas,
-    show: (quotas, view) => ({
-      title: view.translate('Quotas'),
-      links: html`${actionLink(view, 'changeQuotas', 'Change quotas')}`,
-      body: quotasBody(quotas, view)
-    })
+export const QUOTA_PAGE = page({
+  path: '/quotas',
+  summary: 'Quotas of accounts and their usage, in each broker group',
+  fields: { q: 'text that an account must contain' },
+  response: quotasResponse,
+  load: loadQuotas,
+  show: (quotas, view) => ({
+    title: view.translate('Quotas'),
+    links: html`${actionLink(view, 'changeQuotas', 'Change quotas')}`,
+    body: quotasBody(quotas, view)
   })
-]
+})
 
 function quotasBody({ isEnforced, rows }: Quotas, view: View): Html {
   const { translate } = view

@@ -5,16 +5,14 @@ import { type Html, page, type View } from '../page.ts'
 import { table } from '../views/html.ts'
 import { loadTail, TAIL_FIELDS, type Tail, tailResponse } from './tail.ts'
 
-export const TAIL_PAGES = [
-  page({
-    path: '/messages/tail',
-    summary: 'Messages of a topic as they arrive',
-    fields: TAIL_FIELDS,
-    response: tailResponse,
-    load: loadTail,
-    show: (tail, view) => ({ title: view.translate('Live messages'), body: tailBody(tail, view) })
-  })
-]
+export const TAIL_PAGE = page({
+  path: '/messages/tail',
+  summary: 'Messages of a topic as they arrive',
+  fields: TAIL_FIELDS,
+  response: tailResponse,
+  load: loadTail,
+  show: (tail, view) => ({ title: view.translate('Live messages'), body: tailBody(tail, view) })
+})
 
 /**
  * The script `tail.js` loads the page with the address of `data-next` and adds its rows. Without

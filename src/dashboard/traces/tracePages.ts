@@ -8,30 +8,28 @@ import { loadTraces, type TraceRow, tracesResponse } from './traces.ts'
 const LINE_WIDTH = 240
 const BAR_WIDTH_MIN = 3
 
-export const TRACE_PAGES = [
-  page({
-    path: '/traces',
-    summary: 'Who sent and consumed a message, and when',
-    fields: {
-      id: 'id that the producer received',
-      topic: `trace topic; default: ${SystemTopic.TRACE}`
-    },
-    response: tracesResponse,
-    load: loadTraces,
-    show: ({ traces }, view) => {
-      const { translate, query } = view
-      const [id, topic] = [query.of('id'), query.of('topic')]
-      return {
-        title: translate('Trace'),
-        body: html`<form class="search" role="search">
+export const TRACE_PAGE = page({
+  path: '/traces',
+  summary: 'Who sent and consumed a message, and when',
+  fields: {
+    id: 'id that the producer received',
+    topic: `trace topic; default: ${SystemTopic.TRACE}`
+  },
+  response: tracesResponse,
+  load: loadTraces,
+  show: ({ traces }, view) => {
+    const { translate, query } = view
+    const [id, topic] = [query.of('id'), query.of('topic')]
+    return {
+      title: translate('Trace'),
+      body: html`<form class="search" role="search">
 <input name="id" value="${id}" placeholder="${translate('Message id')}" aria-label="${translate('Message id')}" required>
 <input name="topic" value="${topic}" placeholder="${SystemTopic.TRACE}" aria-label="${translate('Trace topic')}">
 <button>${translate('Search')}</button>
 </form>${id.trim() === '' ? '' : timeLine(traces, view)}`
-      }
     }
-  })
-]
+  }
+})
 
 /** Creates a table of events with a bar for each on a common time line. */
 export function timeLine(traces: readonly TraceRow[], view: View): Html {

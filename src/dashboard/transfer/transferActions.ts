@@ -2,7 +2,6 @@ import { z } from 'zod'
 import { authCommands, listCommands } from '../../admin/index.ts'
 import { SubscriptionGroupConfig, TopicConfig } from '../../protocol/index.ts'
 import {
-  type Action,
   action,
   type CommandLine,
   commandLine,
@@ -100,8 +99,6 @@ export const importFile = action({
   },
   next: () => '/transfer'
 })
-
-export const TRANSFER_ACTIONS: readonly Action[] = [importFile]
 
 function partsOf<T>(rows: readonly T[]): T[][] {
   const parts: T[][] = []
