@@ -168,6 +168,16 @@ export class ClusterSource {
     return this.#shared.cached.groups.get(broker)
   }
 
+  /** Returns a topic's settings at each broker group that has it. */
+  topicConfigs(topic: string): Promise<Located<TopicConfig>[]> {
+    return this.#locate(this.#shared.cached.topics, topic)
+  }
+
+  /** Returns a consumer group's settings at each broker group that has it. */
+  groupConfigs(group: string): Promise<Located<SubscriptionGroupConfig>[]> {
+    return this.#locate(this.#shared.cached.groups, group)
+  }
+
   /** Returns the figures of a broker group's topics and consumer groups. */
   async overview({
     broker,
@@ -241,6 +251,15 @@ export class ClusterSource {
     const address = leaderAddress((await this.clusters()).brokers.get(broker))
     if (address === null) throw new TextError('{0} has no leader', [broker])
     return address
+  }
+
+  async #locate<T>(tables: TtlCache<ReadonlyMap<string, T>>, name: string): Promise<Located<T>[]> {
+    const found: Located<T>[] = []
+    for (const location of await this.locations()) {
+      const config = (await tables.get(location.address)).get(name)
+      if (config !== undefined) found.push({ ...location, config })
+    }
+    return found
   }
 
   async #probe(): Promise<ProbedGroup[]> {

@@ -83,13 +83,6 @@ function userOf({ username, userType, userStatus }: AuthUser): Omit<User, 'clust
 
 function policiesOf({ subject = '', policies }: AuthAcl): Omit<Policy, 'cluster' | 'brokers'>[] {
   return policies.flatMap(({ policyType: type = 'Custom', entries }) =>
-    entries.map(({ resource, actions, sourceIps, decision }) => ({
-      subject,
-      type,
-      resource,
-      actions: [...actions],
-      sourceIps: [...sourceIps],
-      decision
-    }))
+    entries.map(entry => ({ subject, type, ...entry }))
   )
 }

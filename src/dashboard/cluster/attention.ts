@@ -109,9 +109,7 @@ async function laggingOf(source: ClusterSource, findings: Finding[]): Promise<vo
     .catch(() => null)
   const open = await outstandingOf(source)
   const checks = lagging.map(async ({ name: subject, lag: count, pause }, at) => {
-    const isIdle =
-      !open(subject).isPopping &&
-      (await connections(source, await source.brokers(), subject)).length === 0
+    const isIdle = !open(subject).isPopping && (await connections(source, subject)).length === 0
     const [lags = [], reads = []] = curves?.series.slice(2 * at) ?? []
     const add = (kind: Finding['kind']) => findings.push({ kind, subject, detail: '', count })
     if (pause !== null) add('paused')

@@ -13,7 +13,6 @@ import {
   tablePageSchema
 } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
-import { topicConfigs } from '../topics/topics.ts'
 import { loadReasons, reasonsResponse } from './reasons.ts'
 
 const counts = {
@@ -59,7 +58,7 @@ export async function countDeadLetters(
   let waiting: number | null = 0
   const topic = dlqTopic(group)
   const { leaderless } = await source.unhealthy()
-  for (const { broker, address } of await topicConfigs(source, topic)) {
+  for (const { broker, address } of await source.topicConfigs(topic)) {
     const { offsetTable } = await source.admin.topics.stats(address, topic)
     let afterOffset = 0
     for (const [queue, range] of offsetTable) {

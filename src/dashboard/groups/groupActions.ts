@@ -25,7 +25,7 @@ import { settingsActions } from '../settings.ts'
 import type { ClusterSource } from '../source.ts'
 import type { Text, Translate } from '../texts/texts.ts'
 import { routeOf } from '../topics/topics.ts'
-import { connections, groupConfigs } from './groups.ts'
+import { connections } from './groups.ts'
 
 const RETRIES_MAX = 1_000
 const RETRY_QUEUES_MAX = 1_000
@@ -61,7 +61,7 @@ const [createGroup, changeGroup] = settingsActions<Settings, SubscriptionGroupCo
   create: { name: 'createGroup', title: 'Create group' },
   change: { name: 'changeGroup', title: 'Change group' },
   texts: { known: 'The consumer group {0} exists already', unknown: 'No consumer group {0}' },
-  find: groupConfigs,
+  find: (source, group) => source.groupConfigs(group),
   settingsOf: ({ config }) => settingsOf(config),
   created: (group, place, _, translate) =>
     translate('Creates the consumer group {0} on each broker of {1}.', group, place),
@@ -168,7 +168,7 @@ const deleteGroup = action({
   isComplete: true,
   isDangerous: true,
   effect: async ({ group }, { source, translate }) => {
-    if ((await groupConfigs(source, group)).length === 0)
+    if ((await source.groupConfigs(group)).length === 0)
       throw new NotFoundError('No consumer group {0}', [group])
     return [
       translate(
@@ -179,7 +179,7 @@ const deleteGroup = action({
     ]
   },
   commands: async ({ group }, source) => {
-    const clusters = new Set((await groupConfigs(source, group)).map(({ cluster }) => cluster))
+    const clusters = new Set((await source.groupConfigs(group)).map(({ cluster }) => cluster))
     return [...clusters].map(clusterName =>
       commandLine(groupCommands.deleteSubGroup, {
         clusterName,
@@ -271,7 +271,7 @@ export async function membersText(
   group: string,
   translate: Translate
 ): Promise<string> {
-  const [connection] = await connections(source, await source.brokers(), group)
+  const [connection] = await connections(source, group)
   return translate('Connected members: {0}.', connection?.connectionSet.length ?? 0)
 }
 

@@ -5,6 +5,7 @@ import {
   type ConsumeStats,
   compareQueues,
   compareText,
+  queueKey,
   type SubscriptionGroupConfig
 } from '../../client/index.ts'
 import {
@@ -19,7 +20,7 @@ import { softwareOf, versionOf } from '../clients/software.ts'
 import { NotFoundError } from '../errors.ts'
 import { matchesSearch, type PageQuery, paginate, type TablePage } from '../page.ts'
 import { type Sorting, sortRows } from '../sorting.ts'
-import type { ClusterSource, Located } from '../source.ts'
+import type { ClusterSource } from '../source.ts'
 import { backlogsOf, type GroupBacklog, NO_OUTLOOK, outlookFields, outlookOf } from './backlogs.ts'
 import { countJobs, jobsOfTopic } from './jobCounts.ts'
 import { findKeys, keysResponse } from './keys.ts'
@@ -97,8 +98,7 @@ export async function loadGroups(
   all.sort((a, b) => b.lag - a.lag || b.open.retries - a.open.retries)
   const part = paginate(sortRows(all, GROUP_SORTING, query), query)
   const rows = part.rows.map(async ({ open: { nextIds: _, ...counts }, outlook, ...row }) => {
-    const [connection] =
-      row.members === 0 ? [] : await connections(source, await source.brokers(), row.name)
+    const [connection] = row.members === 0 ? [] : await connections(source, row.name)
     const members = membersOf(connection, counts)
     const known = members.model === 'BROADCASTING' ? NO_OUTLOOK : outlook
     return { ...row, ...counts, ...members, ...known }
@@ -166,10 +166,9 @@ export function kindOf(name: string, config: SubscriptionGroupConfig | undefined
  */
 export async function connections(
   source: ClusterSource,
-  brokers: readonly string[],
   group: string
 ): Promise<ConsumerConnection[]> {
-  const requests = brokers.map(address =>
+  const requests = (await source.brokers()).map(address =>
     source.admin.topics
       .consumerConnection(address, group)
       .catch(nullOn(ResponseCode.CONSUMER_NOT_ONLINE))
@@ -244,20 +243,19 @@ export async function loadGroup(
   only?: string
 ): Promise<Group> {
   const name = query.of('group')
-  const brokers = await source.brokers()
   const offsets = await offsetsOf(source, name)
   offsets.sort(([a], [b]) => compareQueues(a, b))
-  const [connection] = await connections(source, brokers, name)
-  const configs = await groupConfigs(source, name)
+  const [connection] = await connections(source, name)
+  const configs = await source.groupConfigs(name)
   if (offsets.length === 0 && connection === undefined && configs.length === 0)
     throw new NotFoundError('No consumer group {0}', [name])
   const members = connection?.connectionSet ?? []
-  const owners = await ownersOf(source, brokers, name, members)
+  const owners = await ownersOf(source, name, members)
   const queues = offsets.map(([queue, offset]) => ({
     topic: queue.topic,
     broker: queue.brokerName,
     queueId: queue.queueId,
-    client: owners.get(queue) ?? '',
+    client: owners.clients.get(queueKey(queue)) ?? '',
     brokerOffset: offset.brokerOffset,
     consumerOffset: offset.consumerOffset,
     lag: Math.max(0, diffOf(offset)),
@@ -278,6 +276,8 @@ export async function loadGroup(
   const parents = configs.flatMap(({ config }) => config.attributes.get('lite.bind.topic') ?? [])
   const consumed = new Set([...topics, ...(connection?.subscriptionTable.keys() ?? []), ...parents])
   const reported = members.map(({ clientId }) => owners.properties.get(clientId) ?? null)
+  const queueCount = (clientId: string): number =>
+    [...owners.clients.values()].filter(owner => owner === clientId).length
   const { silent, leaderless } = await source.unhealthy()
   // A count would wait for a leader, and the page must also show an unhealthy cluster.
   const isCounted = silent.length + leaderless.length === 0 && Number(query.of('page')) <= 1
@@ -328,7 +328,7 @@ export async function loadGroup(
       clientId,
       address: clientAddr,
       ...softwareOf(client),
-      queues: sharesQueues(mode) || !owners.properties.has(clientId) ? null : owners.count(clientId)
+      queues: sharesQueues(mode) || !owners.properties.has(clientId) ? null : queueCount(clientId)
     })),
     subscriptions: [...(connection?.subscriptionTable.values() ?? [])].map(
       ({ topic, subString, expressionType }) => ({
@@ -338,17 +338,4 @@ export async function loadGroup(
       })
     )
   }
-}
-
-/** Returns a group's settings at each broker group that has it. */
-export async function groupConfigs(
-  source: ClusterSource,
-  group: string
-): Promise<Located<SubscriptionGroupConfig>[]> {
-  const found: Located<SubscriptionGroupConfig>[] = []
-  for (const location of await source.locations()) {
-    const config = (await source.groups(location.address)).get(group)
-    if (config !== undefined) found.push({ ...location, config })
-  }
-  return found
 }

@@ -1,4 +1,4 @@
-import { type ClientConnection, type MessageQueue, queueKey } from '../../client/index.ts'
+import { type ClientConnection, queueKey } from '../../client/index.ts'
 import { withUptimeTimeout } from '../../platform/index.ts'
 import { ConsumerRunningInfo } from '../../protocol/index.ts'
 import type { ClusterSource } from '../source.ts'
@@ -8,28 +8,13 @@ const MEMBERS_MAX = 100
 /** Timeout for their responses, ms. */
 const TIMEOUT_MS = 1_000
 
-/** Maps queues to the clients that own them. */
-export class Owners {
-  readonly #clients = new Map<string, string>()
+interface Owners {
+  /** The id of the client that owns a queue, by `queueKey`. */
+  readonly clients: Map<string, string>
   /** The retry limits that members have reported. */
-  readonly retries = new Set<number>()
+  readonly retries: Set<number>
   /** The properties of each member that has responded, by client id. */
-  readonly properties = new Map<string, ReadonlyMap<string, string>>()
-
-  add(clientId: string, queue: MessageQueue): void {
-    this.#clients.set(queueKey(queue), clientId)
-  }
-
-  get(queue: MessageQueue): string | undefined {
-    return this.#clients.get(queueKey(queue))
-  }
-
-  /** Returns the number of queues that a client has. */
-  count(clientId: string): number {
-    let count = 0
-    for (const owner of this.#clients.values()) if (owner === clientId) count += 1
-    return count
-  }
+  readonly properties: Map<string, ReadonlyMap<string, string>>
 }
 
 /**
@@ -37,19 +22,19 @@ export class Owners {
  */
 export async function ownersOf(
   source: ClusterSource,
-  brokers: readonly string[],
   group: string,
   members: readonly ClientConnection[]
 ): Promise<Owners> {
-  const owners = new Owners()
+  const brokers = await source.brokers()
+  const owners: Owners = { clients: new Map(), retries: new Set(), properties: new Map() }
   const requests = members.slice(0, MEMBERS_MAX).map(async ({ clientId }) => {
     const info = await runningInfo(source, brokers, { group, clientId, hasThreads: false })
     if (info !== null) owners.properties.set(clientId, info.properties)
     // Members without a limit of their own report -1.
     const retries = Number(info?.properties.get('maxReconsumeTimes'))
     if (retries >= 0) owners.retries.add(retries)
-    for (const [queue] of info?.mqTable ?? []) owners.add(clientId, queue)
-    for (const [queue] of info?.mqPopTable ?? []) owners.add(clientId, queue)
+    for (const [queue] of info?.mqTable ?? []) owners.clients.set(queueKey(queue), clientId)
+    for (const [queue] of info?.mqPopTable ?? []) owners.clients.set(queueKey(queue), clientId)
   })
   await withUptimeTimeout(source.clock, TIMEOUT_MS, Promise.all(requests))
   return owners

@@ -30,20 +30,9 @@ export const JOB_PAGE = page({
     const all = await admin.jobs.repeating()
     const found = all.filter(({ topic, name }) => matchesSearch(`${topic} ${name}`, query))
     const part = paginate(found, query)
-    const rows = part.rows.map(
-      ({ topic, name, cron, timeZone, nextAtMs, endAtMs, account, isSuspended, body }) => {
-        return {
-          topic,
-          name,
-          cron,
-          timeZone,
-          nextAtMs,
-          endAtMs,
-          account,
-          isSuspended,
-          text: preview(Buffer.from(body))
-        }
-      }
+    // Parsing drops the fields that the API does not have.
+    const rows = part.rows.map(job =>
+      jobRow.parse({ ...job, text: preview(Buffer.from(job.body)) })
     )
     return { ...part, rows }
   },

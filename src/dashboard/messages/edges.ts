@@ -1,7 +1,6 @@
 import { type MessageQueue, queueKey, type TopicOffset } from '../../client/index.ts'
 import { gapsOf, type QueueGaps } from '../../protocol/index.ts'
 import type { ClusterSource } from '../source.ts'
-import { topicConfigs } from '../topics/topics.ts'
 
 /** The first offset of a queue, and the offset after its last message. */
 export interface QueueBounds {
@@ -34,7 +33,7 @@ async function offsetsOf(
   topic: string
 ): Promise<ReadonlyMap<string, TopicOffset>> {
   const offsets = new Map<string, TopicOffset>()
-  for (const { address } of await topicConfigs(source, topic))
+  for (const { address } of await source.topicConfigs(topic))
     for (const [queue, each] of (await source.admin.topics.stats(address, topic)).offsetTable)
       offsets.set(queueKey(queue), each)
   return offsets

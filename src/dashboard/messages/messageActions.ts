@@ -65,7 +65,7 @@ function consumerResult(resultOf: ResultOf) {
 
 /** Returns the requested member of a group, else its first one. Rejects if it is not connected. */
 async function memberOf(source: ClusterSource, group: string, requested?: string): Promise<string> {
-  const [connection] = await connections(source, await source.brokers(), group)
+  const [connection] = await connections(source, group)
   const members = (connection?.connectionSet ?? [])
     .map(({ clientId }) => clientId)
     .sort(compareText)

@@ -20,7 +20,7 @@ import {
   type Scope
 } from '../action.ts'
 import { settingsActions } from '../settings.ts'
-import { routeOf, topicConfigs, topicPath } from './topics.ts'
+import { routeOf, topicPath } from './topics.ts'
 
 const QUEUES_MAX = 4_096
 const ACCESS = { 'read and write': 6, 'read only': 4, 'write only': 2, 'no access': 0 } as const
@@ -59,7 +59,7 @@ const [createTopic, changeTopic] = settingsActions<Settings, TopicConfig>({
   create: { name: 'createTopic', title: 'Create topic' },
   change: { name: 'changeTopic', title: 'Change topic' },
   texts: { known: 'The topic {0} exists already', unknown: 'No topic {0}' },
-  find: topicConfigs,
+  find: (source, topic) => source.topicConfigs(topic),
   settingsOf: ({ config }) => ({
     readQueues: config.readQueueNums,
     writeQueues: config.writeQueueNums,
@@ -105,7 +105,7 @@ const deleteTopic = action({
   effect: async ({ topic }, { source, translate }) => {
     await routeOf(source, topic)
     let messages = 0
-    for (const { address } of await topicConfigs(source, topic)) {
+    for (const { address } of await source.topicConfigs(topic)) {
       const { offsetTable } = await source.admin.topics.stats(address, topic)
       for (const [, range] of offsetTable)
         messages += gapsOf(range).count(range.minOffset, range.maxOffset)
@@ -161,7 +161,7 @@ export const TOPIC_ACTIONS: readonly Action[] = [createTopic, changeTopic, delet
 /** Names the groups that read a topic. */
 async function readersText(topic: string, { source, translate }: Scope): Promise<string> {
   const groups = new Set<string>()
-  for (const { address } of await topicConfigs(source, topic))
+  for (const { address } of await source.topicConfigs(topic))
     for (const group of await source.admin.topics.consumerGroups(address, topic)) groups.add(group)
   if (groups.size === 0) return translate('No consumer group reads it.')
   const names = [...groups].sort(compareText).slice(0, 10).join(', ')

@@ -1,11 +1,11 @@
 import { z } from 'zod'
 import { routeOrNull } from '../../admin/index.ts'
-import { compareText, type TopicConfig, type TopicRoute } from '../../client/index.ts'
+import { compareText, type TopicRoute } from '../../client/index.ts'
 import { NotFoundError } from '../errors.ts'
 import { lagsAt } from '../groups/lags.ts'
 import type { PageQuery } from '../page.ts'
 import { schema } from '../schemas/schemas.ts'
-import type { ClusterSource, Located } from '../source.ts'
+import type { ClusterSource } from '../source.ts'
 import { isUserTopic, kindOf, ownTopics, TOPIC_KINDS } from './kinds.ts'
 import { figuresOf, topicFigures } from './topicList.ts'
 
@@ -44,7 +44,7 @@ export async function loadTopic(source: ClusterSource, query: PageQuery): Promis
   const route = await routeOf(source, name)
   const queues: Topic['queues'] = []
   const lags = new Map<string, number>()
-  const configs = await topicConfigs(source, name)
+  const configs = await source.topicConfigs(name)
   for (const location of configs) {
     const { address } = location
     const { offsetTable } = await admin.topics.stats(address, name)
@@ -103,19 +103,6 @@ function locationsOf({ brokers, queues }: TopicRoute): Topic['places'] {
       perm: data?.perm ?? 0
     }
   })
-}
-
-/** Returns a topic's settings at each broker group that has it. */
-export async function topicConfigs(
-  source: ClusterSource,
-  topic: string
-): Promise<Located<TopicConfig>[]> {
-  const found: Located<TopicConfig>[] = []
-  for (const { cluster, broker, address } of await source.locations()) {
-    const config = (await source.topics(address)).get(topic)
-    if (config !== undefined) found.push({ cluster, broker, address, config })
-  }
-  return found
 }
 
 /** Returns the names of all topics of users. */
