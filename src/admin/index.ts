@@ -27,6 +27,7 @@ export {
   hasNoSpareVoter,
   memberState
 } from './cluster/raftCommands.ts'
+export { figureOf, trafficOf } from './cluster/traffic.ts'
 export { totalsOf } from './drain/pending.ts'
 export * as groupCommands from './groups/groupCommands.ts'
 export * as keyCommands from './groups/keyCommands.ts'

@@ -4,6 +4,7 @@ import { CommandError } from '../cli/errors.ts'
 import { flag, integer, value } from '../cli/options.ts'
 import { inRounds } from '../cli/rounds.ts'
 import { format, table } from '../text/format.ts'
+import { figureOf, trafficOf } from './traffic.ts'
 
 const HOUR_MS = 3_600_000
 const BASE_LINE = '%-16s  %-22s  %-4s  %-22s %-16s %19s %19s %10s %5s %6s'
@@ -68,21 +69,21 @@ async function* brokersOf(
 }
 
 function statsOf(info: ReadonlyMap<string, string>, nowMs: number) {
-  const figure = (name: string): number => Number(info.get(name) ?? 0)
-  const traffic = (tps: string | undefined, pool: string, kind: string) => ({
-    tps: firstNumber(tps),
+  const figure = (name: string): number => figureOf(info, name) ?? 0
+  const all = trafficOf(info)
+  const traffic = (kind: 'put' | 'get', pool: string) => ({
+    tps: all[`${kind}Tps`] ?? 0,
     queueSize: figure(`${pool}ThreadPoolQueueSize`),
     waitMs: figure(`${pool}ThreadPoolQueueHeadWaitTimeMills`),
-    yesterday: figure(`msg${kind}TotalTodayMorning`) - figure(`msg${kind}TotalYesterdayMorning`),
-    today: figure(`msg${kind}TotalTodayNow`) - figure(`msg${kind}TotalTodayMorning`)
+    yesterday: all[`${kind}Yesterday`] ?? 0,
+    today: all[`${kind}Today`] ?? 0
   })
   const earliestMs = figure('earliestMessageTimeStamp')
   return {
     version: info.get('brokerVersionDesc') ?? null,
     ledgermqVersion: info.get('ledgermqVersion') ?? null,
-    in: traffic(info.get('putTps'), 'send', 'Put'),
-    // 4.9 and 5.x spell the key differently.
-    out: traffic(info.get('getTransferedTps') ?? info.get('getTransferredTps'), 'pull', 'Get'),
+    in: traffic('put', 'send'),
+    out: traffic('get', 'pull'),
     pageCacheWaitMs: figure('pageCacheLockTimeMills'),
     // A store without messages has no age; RocketMQ prints the hours since 1970.
     ageHours: earliestMs > 0 ? (nowMs - earliestMs) / HOUR_MS : null,
@@ -118,9 +119,4 @@ function statesText(rows: readonly Row[]): string {
       stats.ledgermqVersion
     ]
   })
-}
-
-function firstNumber(text: string | undefined): number {
-  const first = Number(text?.trim().split(/\s+/)[0] ?? 0)
-  return Number.isFinite(first) ? first : 0
 }

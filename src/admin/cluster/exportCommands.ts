@@ -7,10 +7,8 @@ import {
   languageName,
   RequestCode,
   SubscriptionGroupConfig,
-  SubscriptionGroupWrapper,
   SystemTopic,
   TopicConfig,
-  TopicList,
   versionName
 } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
@@ -18,9 +16,9 @@ import { flag, required, TARGET, type Values, value } from '../cli/options.ts'
 import { fromEach } from '../cli/reach.ts'
 import { connectionOf } from '../groups/groupCommands.ts'
 import { longestWindowSum } from './statisticsCommands.ts'
+import { trafficOf } from './traffic.ts'
 
 const FILE_PATH = { filePath: value('f', 'directory for the file (default /tmp/rocketmq/export)') }
-const EMPTY_JSON = Buffer.from('{}')
 const CONFIG_KEYS = [
   'brokerClusterName',
   'brokerId',
@@ -188,23 +186,20 @@ async function traffic(
   address: string,
   info: ReadonlyMap<string, string>
 ) {
-  const first = (name: string): number => Number((info.get(name) ?? '').split(' ')[0]) || 0
-  const dailyDelta = (name: string): number =>
-    first(`${name}TotalTodayMorning`) - first(`${name}TotalYesterdayMorning`)
+  const { putTps, getTps, putYesterday, getYesterday } = trafficOf(info)
   const puts = (topic: string) => admin.brokers.stats(address, 'TOPIC_PUT_NUMS', topic)
   const half = await puts(SystemTopic.TRANS_HALF)
   const delayed = await puts(SystemTopic.SCHEDULE)
   return {
     tps: {
-      normalInTps: first('putTps'),
-      // 4.9 and 5.x spell the key differently.
-      normalOutTps: first('getTransferedTps') || first('getTransferredTps'),
+      normalInTps: putTps ?? 0,
+      normalOutTps: getTps ?? 0,
       transInTps: half?.statsMinute.tps ?? 0,
       scheduleInTps: delayed?.statsMinute.tps ?? 0
     },
     oneDayNum: {
-      normalOneDayInNum: dailyDelta('msgPut'),
-      normalOneDayOutNum: dailyDelta('msgGet'),
+      normalOneDayInNum: putYesterday ?? 0,
+      normalOneDayOutNum: getYesterday ?? 0,
       transOneDayInNum: half === null ? 0 : longestWindowSum(half),
       scheduleOneDayInNum: delayed === null ? 0 : longestWindowSum(delayed)
     }
@@ -239,24 +234,20 @@ export async function userTopics(
   address: string,
   withSpecial: boolean
 ): Promise<TopicConfig[]> {
-  const response = await admin.caller.request(
-    address,
-    RequestCode.GET_SYSTEM_TOPIC_LIST_FROM_BROKER
-  )
-  const system = new Set(TopicList.decode(response.body ?? EMPTY_JSON).topicList)
+  const code = RequestCode.GET_SYSTEM_TOPIC_LIST_FROM_BROKER
+  const system = new Set((await admin.caller.query(address, code)).topicList)
   return [...(await admin.topics.all(address)).values()].filter(
     ({ topicName }) => !system.has(topicName) && (withSpecial || !isGroupTopic(topicName))
   )
 }
 
 /** Returns a broker's non-system consumer groups. */
-export async function userGroups(
+async function userGroups(
   { admin }: CommandContext,
   address: string
 ): Promise<SubscriptionGroupConfig[]> {
-  const response = await admin.caller.request(address, RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG)
-  const { subscriptionGroupTable } = SubscriptionGroupWrapper.decode(response.body ?? EMPTY_JSON)
-  return [...subscriptionGroupTable.values()].filter(({ groupName }) => !isSystemGroup(groupName))
+  const groups = await admin.topics.groups(address)
+  return [...groups.values()].filter(({ groupName }) => !isSystemGroup(groupName))
 }
 
 /** Converts values to the form of RocketMQ's JSON. */

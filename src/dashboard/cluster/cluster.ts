@@ -1,5 +1,11 @@
 import { z } from 'zod'
-import { availableUpgrade, catchUpText, hasNoSpareVoter } from '../../admin/index.ts'
+import {
+  availableUpgrade,
+  catchUpText,
+  figureOf,
+  hasNoSpareVoter,
+  trafficOf
+} from '../../admin/index.ts'
 import { type BrokerData, ClientError, compareText, type RaftStatus } from '../../client/index.ts'
 import { nullOnCode } from '../../client/parts.ts'
 import { FAILED_STATES, failureResponse } from '../failures.ts'
@@ -184,34 +190,16 @@ async function queryMember(
 
 /** Reads the statistics from GET_BROKER_RUNTIME_INFO. */
 function statsOf(info: ReadonlyMap<string, string>): BrokerStats {
-  const number = (name: string): number | null => {
-    // Rates have three values: over 10, 60 and 600 s.
-    const value = Number.parseFloat(info.get(name) ?? '')
-    return Number.isNaN(value) ? null : value
-  }
-  const delta = (name: string, from: string, to: string): number | null => {
-    const [before, after] = [number(name + from), number(name + to)]
-    return before === null || after === null ? null : after - before
-  }
-  const day = (name: string): number | null => delta(name, 'TotalTodayMorning', 'TotalTodayNow')
-  const dayBefore = (name: string): number | null =>
-    delta(name, 'TotalYesterdayMorning', 'TotalTodayMorning')
   return {
-    putToday: day('msgPut'),
-    putYesterday: dayBefore('msgPut'),
-    getToday: day('msgGet'),
-    getYesterday: dayBefore('msgGet'),
+    ...trafficOf(info),
     software: info.has('ledgermqVersion') ? 'LedgerMQ' : 'RocketMQ',
     version:
       info.get('ledgermqVersion') ??
       info.get('brokerVersionDesc')?.replace(/^V/, '').replaceAll('_', '.') ??
       '',
-    startedMs: number('bootTimestamp'),
-    putTps: number('putTps'),
-    // 4.9 spells the key with one r.
-    getTps: number('getTransferredTps') ?? number('getTransferedTps'),
-    utilization: number('eventLoopUtilization'),
-    deliveryP99Ms: number('deliveryLatency99') || null,
-    diskUsed: number('commitLogDiskRatio')
+    startedMs: figureOf(info, 'bootTimestamp'),
+    utilization: figureOf(info, 'eventLoopUtilization'),
+    deliveryP99Ms: figureOf(info, 'deliveryLatency99') || null,
+    diskUsed: figureOf(info, 'commitLogDiskRatio')
   }
 }

@@ -1,3 +1,4 @@
+import { trafficOf } from '../../admin/index.ts'
 import { type Logger, PeriodicTask, reasonOf } from '../../platform/index.ts'
 import type { ClusterSource } from '../source.ts'
 import { userTopics } from '../topics/topics.ts'
@@ -62,10 +63,9 @@ export class Sampler {
     const locations = await this.#source.locations()
     for (const location of locations) {
       const { broker, address } = location
-      const info = await this.#source.runtimeStats(address)
-      const rate = (name: string): number => Number.parseFloat(info.get(name) ?? '') || 0
-      add(seriesOf.brokerIn(broker), rate('putTps'))
-      add(seriesOf.brokerOut(broker), rate('getTransferredTps') || rate('getTransferedTps'))
+      const { putTps, getTps } = trafficOf(await this.#source.runtimeStats(address))
+      add(seriesOf.brokerIn(broker), putTps ?? 0)
+      add(seriesOf.brokerOut(broker), getTps ?? 0)
       for (const [group, topics] of (await this.#source.overview(location)).backlogs)
         for (const [topic, { lag, getTps }] of topics) {
           add(seriesOf.groupLag(group), lag)
