@@ -1,4 +1,4 @@
-import type { LogicalQueues, TopicRoute } from '../../client/index.ts'
+import { compareText, type TopicRoute } from '../../client/index.ts'
 
 /** Returns a route with the field names of RocketMQ. */
 export function routeValue({ brokers, queues, orderConf, logical }: TopicRoute) {
@@ -21,58 +21,24 @@ export type RouteValue = ReturnType<typeof routeValue>
  * numbers in one line.
  */
 export function routeText(route: RouteValue): string {
-  const { orderTopicConf, topicQueueMappingByBroker: mappings } = route
-  const brokers = route.brokerDatas.map(broker => {
-    const pairs = [...broker.brokerAddrs].map(([id, address]) => `${id}:${JSON.stringify(address)}`)
-    return object(3, [
-      ['brokerAddrs', pairs.length === 0 ? '{}' : `{${pairs.join(',')}\n${tabs(3)}}`],
-      ...jsonFields(broker, 'brokerName', 'cluster')
-    ])
-  })
-  const queues = route.queueDatas.map(data =>
-    object(
-      3,
-      jsonFields(data, 'brokerName', 'perm', 'readQueueNums', 'topicSysFlag', 'writeQueueNums')
-    )
-  )
-  const fields: [string, string][] = [
-    ['brokerDatas', list(brokers)],
-    ['filterServerTable', '{}']
-  ]
-  if (orderTopicConf !== null) fields.push(['orderTopicConf', JSON.stringify(orderTopicConf)])
-  fields.push(['queueDatas', list(queues)])
-  if (mappings) fields.push(['topicQueueMappingByBroker', mappingsText(mappings)])
-  return object(1, fields)
+  return valueText({ ...route, filterServerTable: {} }, '\n')
 }
 
-function mappingsText(registered: LogicalQueues['registered']): string {
-  const mappings = [...registered].map(([brokerName, mapping]): [string, string] => {
-    const pairs = [...mapping.currIdMap].map(([id, physicalId]) => `${id}:${physicalId}`)
-    const text = object(3, [
-      ...jsonFields(mapping, 'bname'),
-      ['currIdMap', `{${pairs.join(',')}\n${tabs(3)}}`],
-      ...jsonFields(mapping, 'dirty', 'epoch', 'scope', 'topic', 'totalQueues')
-    ])
-    return [brokerName, text]
-  })
-  return object(2, mappings)
-}
-
-function jsonFields<T>(item: T, ...names: readonly (keyof T & string)[]): [string, string][] {
-  return names.map(name => [name, JSON.stringify(item[name])])
-}
-
-/** `depth` is the indentation level of the fields. */
-function object(depth: number, fields: readonly (readonly [string, string])[]): string {
-  const lines = fields.map(([name, text]) => `${tabs(depth)}"${name}":${text}`)
-  return `{\n${lines.join(',\n')}\n${tabs(depth - 1)}}`
-}
-
-function list(items: readonly string[]): string {
-  if (items.length === 0) return '[]'
-  return `[\n${items.map(item => tabs(2) + item).join(',\n')}\n${tabs(1)}]`
-}
-
-function tabs(count: number): string {
-  return '\t'.repeat(count)
+/** `newLine` is a line break with the indentation of the line in which the value begins. */
+function valueText(value: unknown, newLine: string): string {
+  if (typeof value !== 'object' || value === null) return JSON.stringify(value)
+  const inner = `${newLine}\t`
+  if (Array.isArray(value)) {
+    const items = value.map(item => inner + valueText(item, inner))
+    return items.length === 0 ? '[]' : `[${items.join(',')}${newLine}]`
+  }
+  const entries =
+    value instanceof Map ? [...value] : Object.entries(value).sort(([a], [b]) => compareText(a, b))
+  const fields = entries
+    .filter(([, field]) => field !== null)
+    .map(([key, field]) => {
+      const name = typeof key === 'number' ? key : `${inner}"${key}"`
+      return `${name}:${valueText(field, inner)}`
+    })
+  return fields.length === 0 ? '{}' : `{${fields.join(',')}${newLine}}`
 }
