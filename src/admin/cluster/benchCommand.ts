@@ -1,5 +1,5 @@
 import { type MessageQueue, subscribeQueues } from '../../client/index.ts'
-import { reasonOf } from '../../platform/index.ts'
+import { createHistogram, type Histogram, reasonOf } from '../../platform/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
 import { integer, integerOr, value } from '../cli/options.ts'
@@ -10,9 +10,7 @@ const BYTES = 1024
 const DEFAULT_IN_FLIGHT = 256
 const PULL_MESSAGES = 32
 const MIB = 1024 * 1024
-/** Latencies are counted in buckets that grow by 2 %, starting at 0.01 ms. */
-const STEP = Math.log(1.02)
-const SHORTEST_MS = 0.01
+const NS_PER_MS = 1_000_000
 
 const RATES = table(
   '%-8s  %12s  %12s  %10s  %10s  %10s  %10s%n',
@@ -86,7 +84,8 @@ async function* measure(context: CommandContext, load: Load) {
 interface Measured {
   readonly count: number
   readonly tookMs: number
-  readonly latencies: Latencies
+  /** In nanoseconds. */
+  readonly latencies: Histogram
 }
 
 function ratesOf(test: 'send' | 'consume', { count, tookMs, latencies }: Measured, bytes: number) {
@@ -95,10 +94,10 @@ function ratesOf(test: 'send' | 'consume', { count, tookMs, latencies }: Measure
     test,
     messagesPerSecond: Math.round(perSecond),
     mibPerSecond: (perSecond * bytes) / MIB,
-    medianMs: latencies.at(0.5),
-    p99Ms: latencies.at(0.99),
-    p999Ms: latencies.at(0.999),
-    longestMs: latencies.longestMs
+    medianMs: latencies.percentile(50) / NS_PER_MS,
+    p99Ms: latencies.percentile(99) / NS_PER_MS,
+    p999Ms: latencies.percentile(99.9) / NS_PER_MS,
+    longestMs: latencies.max / NS_PER_MS
   }
 }
 
@@ -111,14 +110,14 @@ async function measureSends(
   const producer = await context.producer('PID_BENCH')
   // Opens the connections before the measurement.
   await producer.send({ topic, body })
-  const latencies = new Latencies()
+  const latencies = createHistogram()
   const beganMs = clock.monotonicMs()
   const endMs = beganMs + seconds * 1_000
   const sendLoop = async (): Promise<void> => {
     for (let nowMs = clock.monotonicMs(); nowMs < endMs; ) {
       await producer.send({ topic, body })
       const thenMs = clock.monotonicMs()
-      latencies.add(thenMs - nowMs)
+      latencies.record(nanosecondsOf(thenMs - nowMs))
       nowMs = thenMs
       context.progress('sending', nowMs - beganMs, endMs - beganMs)
     }
@@ -135,7 +134,7 @@ async function measureReads(
 ): Promise<Measured> {
   const { messages } = context.admin
   const { clock } = context.platform
-  const latencies = new Latencies()
+  const latencies = createHistogram()
   const ends = await Promise.all(queues.map(queue => messages.maxOffset(queue)))
   const beganMs = clock.monotonicMs()
   let count = 0
@@ -143,7 +142,7 @@ async function measureReads(
     for (let offset = startOffsets[at]!; offset < ends[at]!; ) {
       const requestedMs = clock.monotonicMs()
       const result = await messages.pull(queue, offset, { maxMessages: PULL_MESSAGES })
-      latencies.add(clock.monotonicMs() - requestedMs)
+      latencies.record(nanosecondsOf(clock.monotonicMs() - requestedMs))
       count += result.messages.length
       if (result.nextOffset <= offset) return
       offset = result.nextOffset
@@ -153,26 +152,7 @@ async function measureReads(
   return { count, tookMs: Math.max(1, clock.monotonicMs() - beganMs), latencies }
 }
 
-/** A latency histogram. It stores no samples, so memory use is constant. */
-class Latencies {
-  count = 0
-  longestMs = 0
-  readonly #counts: number[] = []
-
-  add(ms: number): void {
-    const at = Math.max(0, Math.ceil(Math.log(ms / SHORTEST_MS) / STEP))
-    this.#counts[at] = (this.#counts[at] ?? 0) + 1
-    this.count += 1
-    this.longestMs = Math.max(this.longestMs, ms)
-  }
-
-  /** Returns the latency at this quantile, in ms. */
-  at(quantile: number): number {
-    let left = this.count * quantile
-    for (let at = 0; at < this.#counts.length; at++) {
-      left -= this.#counts[at] ?? 0
-      if (left <= 0) return Math.min(this.longestMs, SHORTEST_MS * Math.exp(at * STEP))
-    }
-    return this.longestMs
-  }
+/** Converts a latency for a histogram, which takes only positive integers. */
+function nanosecondsOf(ms: number): number {
+  return Math.max(1, Math.round(ms * NS_PER_MS))
 }

@@ -1,0 +1,1 @@
+export { createHistogram, type Histogram } from 'node:perf_hooks'
