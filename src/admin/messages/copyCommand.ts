@@ -1,4 +1,5 @@
 import { type MessageQueue, type ReceivedMessage, subscribeQueues } from '../../client/index.ts'
+import { groupBy, mergeSorted } from '../../platform/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { accountOf, clusterWith, platformFor } from '../cli/contexts.ts'
 import { required, type Values } from '../cli/options.ts'
@@ -46,21 +47,8 @@ async function* inStoredOrder(
   queues: readonly MessageQueue[],
   read: (queue: MessageQueue) => AsyncGenerator<ReceivedMessage, void>
 ): AsyncGenerator<ReceivedMessage, void> {
-  for (const brokerName of new Set(queues.map(queue => queue.brokerName))) {
-    const ofBroker = queues.filter(queue => queue.brokerName === brokerName)
-    const heads: { message: ReceivedMessage; rest: AsyncGenerator<ReceivedMessage, void> }[] = []
-    const advance = async (rest: AsyncGenerator<ReceivedMessage, void>): Promise<void> => {
-      const next = await rest.next()
-      if (next.done !== true) heads.push({ message: next.value, rest })
-    }
-    for (const queue of ofBroker) await advance(read(queue))
-    while (heads.length > 0) {
-      heads.sort((a, b) => b.message.commitLogOffset - a.message.commitLogOffset)
-      const { message, rest } = heads.pop()!
-      yield message
-      await advance(rest)
-    }
-  }
+  for (const ofBroker of groupBy(queues, queue => queue.brokerName).values())
+    yield* mergeSorted(ofBroker.map(read), message => message.commitLogOffset)
 }
 
 async function* messagesOf(

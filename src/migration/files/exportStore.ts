@@ -2,7 +2,7 @@
  * Brings the store of a stopped RocketMQ broker up to date, so that a migration can be rolled back.
  */
 import { dirname, join } from 'node:path'
-import type { Disk, DiskFile, Platform } from '../../platform/index.ts'
+import { type Disk, type DiskFile, mergeSorted, type Platform } from '../../platform/index.ts'
 import {
   type Balance,
   ConsumerOffsetSerializeWrapper,
@@ -148,25 +148,12 @@ export async function exportStore(
  * Returns the messages of several queues in log order. RocketMQ omits out-of-order messages from a
  * light message queue.
  */
-async function* inLogOrder(queues: readonly AsyncIterable<Buffer>[]): AsyncGenerator<Buffer> {
-  const readers = queues.map(queue => messagesOf(queue))
-  const heads = await Promise.all(readers.map(reader => reader.next()))
-  for (;;) {
-    let first = -1
-    for (const [at, { value }] of heads.entries())
-      if (value && (first < 0 || positionOf(value) < positionOf(heads[first]!.value!))) first = at
-    if (first < 0) return
-    yield heads[first]!.value!
-    heads[first] = await readers[first]!.next()
-  }
+function inLogOrder(queues: readonly AsyncIterable<Buffer>[]): AsyncGenerator<Buffer> {
+  return mergeSorted(queues.map(messagesOf), message => getPhysicalOffset(message, 0))
 }
 
 async function* messagesOf(queue: AsyncIterable<Buffer>): AsyncGenerator<Buffer, undefined> {
   for await (const bytes of queue) yield* splitMessages(bytes)
-}
-
-function positionOf(message: Buffer): number {
-  return getPhysicalOffset(message, 0)
 }
 
 function offsetsFile(offsets: ReadonlyMap<string, Map<number, number>>, name: string): Buffer {
