@@ -4,8 +4,6 @@ import { encodeFastPath, readFastPath } from './hotPackets.ts'
 /** Protocol levels of CONNECT: MQTT 3.1, 3.1.1 and 5. */
 export type Version = 3 | 4 | 5
 
-const SINK_BYTES = 64 * 1024
-
 /** The packet that a parser is reading, which its types leave out. */
 interface Reading {
   readonly packet: { readonly cmd: string | null; readonly length: number }
@@ -146,61 +144,21 @@ export class PacketTooLargeError extends Error {
   override readonly message = 'the packet is larger than allowed'
 }
 
-/** Collects what `writeToStream` writes. */
-class Sink {
-  #bytes = Buffer.allocUnsafe(SINK_BYTES)
-  #length = 0
-  #error: Error | null = null
-
-  write(chunk: Buffer | string): boolean {
-    const bytes = typeof chunk === 'string' ? Buffer.byteLength(chunk) : chunk.length
-    if (this.#length + bytes > this.#bytes.length) this.#grow(bytes)
-    if (typeof chunk === 'string') this.#bytes.write(chunk, this.#length)
-    else this.#bytes.set(chunk, this.#length)
-    this.#length += bytes
-    return true
-  }
-
-  destroy(error: Error): void {
-    this.#error = error
-  }
-
-  take(): Buffer {
-    const error = this.#error
-    const taken = Buffer.from(this.#bytes.subarray(0, this.#length))
-    this.#length = 0
-    this.#error = null
-    if (this.#bytes.length > SINK_BYTES) this.#bytes = Buffer.allocUnsafe(SINK_BYTES)
-    if (error !== null) throw error
-    return taken
-  }
-
-  #grow(bytes: number): void {
-    const larger = Buffer.allocUnsafe((this.#length + bytes) * 2)
-    larger.set(this.#bytes.subarray(0, this.#length))
-    this.#bytes = larger
-  }
-}
-
-const sink = new Sink()
-const OPTIONS = {
-  3: { protocolVersion: 3 },
-  4: { protocolVersion: 4 },
-  5: { protocolVersion: 5 }
-} as const
-
 /** Throws an Error if a field cannot be encoded. */
 export function encodePacket(packet: Packet, version: Version): Buffer {
   const hot = encodeFastPath(packet, version === 5)
   if (hot !== null) return hot
-  try {
-    writeToStream(packet, sink as unknown as NodeJS.WritableStream, OPTIONS[version])
-  } catch (error) {
-    // Discard the partial output, or it would prefix the next packet, which belongs to another
-    // client.
-    sink.destroy(error as Error)
+  // The library's `generate` would end the packet at a number out of range, without an error.
+  const chunks: Buffer[] = []
+  const sink = {
+    write: (chunk: Buffer | string) =>
+      chunks.push(typeof chunk === 'string' ? Buffer.from(chunk) : chunk),
+    destroy(error: Error): never {
+      throw error
+    }
   }
-  return sink.take()
+  writeToStream(packet, sink as unknown as NodeJS.WritableStream, { protocolVersion: version })
+  return Buffer.concat(chunks)
 }
 
 /** Encodes a PUBLISH up to its payload, which subscribers can then share. See `encodePacket`. */
