@@ -81,33 +81,17 @@ function encodeV4(address: string): Buffer | null {
 }
 
 function encodeV6(address: string): Buffer | null {
-  const halves = address.split('::')
-  if (halves.length > 2 || !address.includes(':')) return null
-  const head = groups(halves[0]!)
-  const tail = halves.length === 2 ? groups(halves[1]!) : []
-  if (head === null || tail === null) return null
-  const missing = 8 - head.length - tail.length
-  if (halves.length === 2 ? missing < 1 : missing !== 0) return null
-  const ip = Buffer.alloc(16)
-  const all = [...head, ...new Array<number>(missing).fill(0), ...tail]
-  for (const [i, group] of all.entries()) {
-    ip[i * 2] = group >> 8
-    ip[i * 2 + 1] = group & 255
-  }
-  return ip
+  if (!/^[\da-f:.]+$/i.test(address) || !URL.canParse(`http://[${address}]`)) return null
+  const [head = [], tail = []] = canonicalV6(address)
+    .split('::')
+    .map(half => half.split(':'))
+  const groups = [...head, ...new Array<string>(8 - head.length - tail.length).fill(''), ...tail]
+  return Buffer.from(groups.map(group => group.padStart(4, '0')).join(''), 'hex')
 }
 
-function groups(text: string): number[] | null {
-  if (text === '') return []
-  const values: number[] = []
-  const parts = text.split(':')
-  for (const [i, part] of parts.entries()) {
-    const v4 = i === parts.length - 1 && part.includes('.') ? encodeV4(part) : null
-    if (v4 !== null) values.push((v4[0]! << 8) | v4[1]!, (v4[2]! << 8) | v4[3]!)
-    else if (/^[0-9a-fA-F]{1,4}$/.test(part)) values.push(Number.parseInt(part, 16))
-    else return null
-  }
-  return values
+/** Returns an IPv6 address in hexadecimal groups, with the longest run of zeros shortened. */
+function canonicalV6(address: string): string {
+  return new URL(`http://[${address}]`).hostname.slice(1, -1)
 }
 
 /** The last addresses, by their last bits. Most messages come from a few hosts. */
@@ -122,16 +106,10 @@ function decodeV4(ip: number): string {
   return last.text
 }
 
-/** IPv6 as eight groups with the longest run of zeros shortened. */
 function decodeAddress(bytes: Uint8Array, at: number, length: number): string {
   if (length === 4) return decodeV4(getInt32(bytes, at))
   const parts: string[] = []
   for (let i = 0; i < 16; i += 2)
     parts.push(((bytes[at + i]! << 8) | bytes[at + i + 1]!).toString(16))
-  const runs = parts.join(':').match(/\b0(:0)+\b/g) ?? []
-  const longest = runs.reduce((best, run) => (run.length > best.length ? run : best), '')
-  if (longest === '') return parts.join(':')
-  const text = parts.join(':')
-  const cut = text.search(new RegExp(`\\b${longest}\\b`))
-  return `${text.slice(0, cut).replace(/:$/, '')}::${text.slice(cut + longest.length).replace(/^:/, '')}`
+  return canonicalV6(parts.join(':'))
 }

@@ -36,7 +36,8 @@ t.test('hosts convert both ways, IPv6 shortened, mapped IPv4 as IPv4', async t =
     '1::2::3',
     '1:2:3:4:5:6:7:8:9',
     ':::',
-    'g::1'
+    'g::1',
+    '::1]/x['
   ]) {
     t.throws(() => encodeHost(bad, 1), { name: 'RangeError' }, bad)
   }
