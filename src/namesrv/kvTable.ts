@@ -31,7 +31,6 @@ export class KvTable {
   #characters = 0
   #charactersMax = KV_CHARACTERS_MAX
   readonly #writes = new Mutex()
-  #nextWrite: Promise<void> | null = null
 
   private constructor(disk: Disk, path: string) {
     this.#disk = disk
@@ -128,11 +127,7 @@ export class KvTable {
   }
 
   #save(): Promise<void> {
-    this.#nextWrite ??= this.#writes.run(() => {
-      this.#nextWrite = null
-      return this.#writeFile()
-    })
-    return this.#nextWrite
+    return this.#writes.coalesce(() => this.#writeFile())
   }
 
   async #writeFile(): Promise<void> {

@@ -44,8 +44,6 @@ export class NameServer {
   #lastScanMs = 0
   #startedMs = 0
   readonly #saving = new Mutex()
-  /** A save that has not begun; it includes all changes until then. */
-  #nextSave: Promise<void> | null = null
 
   constructor(config: NamesrvConfig, platform: Platform, logger: Logger, auditFiles?: AuditFiles) {
     this.#gate = new OperatorsGate({
@@ -161,17 +159,8 @@ export class NameServer {
       wallMs: () => clock.wallMs(),
       nowMs: () => clock.monotonicMs(),
       ready: () => clock.monotonicMs() - this.#startedMs >= this.config.serviceDelayMs,
-      saveConfig: () => this.#saveSoon()
+      saveConfig: () => this.#saving.coalesce(() => this.#saveConfig())
     }
-  }
-
-  /** Resolves when the current configuration is on disk. */
-  #saveSoon(): Promise<void> {
-    this.#nextSave ??= this.#saving.run(() => {
-      this.#nextSave = null
-      return this.#saveConfig()
-    })
-    return this.#nextSave
   }
 
   async #saveConfig(): Promise<void> {

@@ -24,6 +24,22 @@ t.test('tasks run one at a time and in order, also after a failure', async t => 
   await failed
 })
 
+t.test('coalesced calls share a task until it begins', async t => {
+  const mutex = new Mutex()
+  let runs = 0
+  const task = async (): Promise<number> => {
+    const run = ++runs
+    await nextTurn()
+    if (run === 1) throw new Error('the first failed')
+    return run
+  }
+  const early = Promise.allSettled([mutex.coalesce(task), mutex.coalesce(task)])
+  while (runs === 0) await Promise.resolve()
+  const late = Promise.all([mutex.coalesce(task), mutex.coalesce(task)])
+  t.match(await early, [{ status: 'rejected' }, { status: 'rejected' }])
+  t.strictSame(await late, [2, 2])
+})
+
 t.test('keys do not wait for each other, and are forgotten when idle', async t => {
   const mutex = new KeyedMutex()
   const done: string[] = []

@@ -1,4 +1,4 @@
-import type { Timer } from '../../platform/index.ts'
+import { Mutex, type Timer } from '../../platform/index.ts'
 import { type MessageQueue, queueKey } from '../cluster/queue.ts'
 import { asError } from '../errors.ts'
 import { assignTopic, type Members, type RebalancedGroup } from './rebalance.ts'
@@ -31,8 +31,7 @@ export class Rebalancer {
   readonly #hooks: RebalancerHooks
   readonly #every: Timer
   readonly #subscriptionCheck: SubscriptionCheck
-  #running: Promise<void> | null = null
-  #isPending: boolean = false
+  readonly #rounds = new Mutex()
   #retry: Timer | null = null
   /** Number of consecutive rounds that left a topic unassigned. */
   #unfinished = 0
@@ -45,27 +44,17 @@ export class Rebalancer {
     this.#every = group.instance.platform.clock.every(intervalMs, () => void this.run())
   }
 
-  /** Resolves when the current round is over. Never rejects. */
+  /** Resolves when a round that begins after the call is over. Never rejects. */
   run(): Promise<void> {
-    if (this.#stopped) return Promise.resolve()
-    if (this.#running !== null) {
-      this.#isPending = true
-      return this.#running
-    }
-    this.#running = this.#round()
-      .catch((error: unknown) =>
-        this.#group.instance.logger.error('LMQ5002: Rebalance failed', {
-          group: this.#group.options.group,
+    const { instance, options } = this.#group
+    return this.#rounds.coalesce(() =>
+      this.#round().catch((error: unknown) =>
+        instance.logger.error('LMQ5002: Rebalance failed', {
+          group: options.group,
           error: asError(error).message
         })
       )
-      .finally(() => {
-        this.#running = null
-        if (!this.#isPending) return
-        this.#isPending = false
-        void this.run()
-      })
-    return this.#running
+    )
   }
 
   stop(): void {
@@ -75,6 +64,7 @@ export class Rebalancer {
   }
 
   async #round(): Promise<void> {
+    if (this.#stopped) return
     let unfinished = false
     const known: Members[] = []
     for (const topic of this.#hooks.topics()) {

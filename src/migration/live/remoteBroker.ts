@@ -1,4 +1,4 @@
-import { type Clock, pause } from '../../platform/index.ts'
+import { type Clock, Mutex, pause } from '../../platform/index.ts'
 import {
   type Checked,
   COPYING_GROUP,
@@ -79,8 +79,7 @@ export class RemoteBroker {
   readonly #credentials: Credentials | null
   #check = (): void => {}
   #hasModes = true
-  #lastLog: Promise<unknown> = Promise.resolve()
-  #nextLog: Promise<LogState> | null = null
+  readonly #logReads = new Mutex()
 
   /** `credentials` sign the requests; null if the broker requires none. */
   constructor(address: string, client: RemotingClient, credentials: Credentials | null) {
@@ -117,13 +116,7 @@ export class RemoteBroker {
    * share the next one.
    */
   log(): Promise<LogState> {
-    this.#nextLog ??= this.#lastLog.then(() => {
-      this.#nextLog = null
-      const state = this.#readLog()
-      this.#lastLog = state.catch(() => {})
-      return state
-    })
-    return this.#nextLog
+    return this.#logReads.coalesce(() => this.#readLog())
   }
 
   async #readLog(): Promise<LogState> {

@@ -34,7 +34,6 @@ export class ReadTopic<Reader> {
   #closed: boolean = false
   /** Serializes checks for messages that subscribers may have missed. One more can be queued. */
   readonly #catchingUp = new Mutex()
-  #nextCatchUp: Promise<void> | null = null
 
   /** `createdMs`: see `Routes.follow`. */
   constructor(
@@ -83,11 +82,9 @@ export class ReadTopic<Reader> {
    * share the broker requests.
    */
   caughtUp(): Promise<void> {
-    this.#nextCatchUp ??= this.#catchingUp.run(async () => {
-      this.#nextCatchUp = null
+    return this.#catchingUp.coalesce(async () => {
       await Promise.all(this.sources.map(each => each.caughtUp()))
     })
-    return this.#nextCatchUp
   }
 
   close(): void {

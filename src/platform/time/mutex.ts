@@ -2,6 +2,7 @@
 export class Mutex {
   #last: Promise<unknown> = Promise.resolve()
   #pending = 0
+  #coalesced: Promise<unknown> | null = null
 
   /** Number of tasks that run or wait. */
   get pending(): number {
@@ -16,6 +17,15 @@ export class Mutex {
     })
     this.#last = done.then(ignore, ignore)
     return done
+  }
+
+  /** As `run`, but calls share a task until it begins. All of them must pass the same work. */
+  coalesce<T>(task: () => Promise<T>): Promise<T> {
+    this.#coalesced ??= this.run(() => {
+      this.#coalesced = null
+      return task()
+    })
+    return this.#coalesced as Promise<T>
   }
 
   /** Resolves when all tasks have ended that run or wait now. */
