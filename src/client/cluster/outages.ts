@@ -1,4 +1,4 @@
-import type { Clock, LogFields, Logger } from '../../platform/index.ts'
+import { BoundedMap, type Clock, type LogFields, type Logger } from '../../platform/index.ts'
 import { ResponseCode } from '../../protocol/index.ts'
 import { asError, ClientError } from '../errors.ts'
 
@@ -27,7 +27,7 @@ export class Outages {
   readonly #clock: Clock
   readonly #logger: Logger
   /** Ordered by last failure. Null until something fails. */
-  #failing: Map<unknown, Failing> | null = null
+  #failing: BoundedMap<unknown, Failing> | null = null
   #nextWarningMs = Number.NEGATIVE_INFINITY
 
   constructor(clock: Clock, logger: Logger) {
@@ -55,14 +55,10 @@ export class Outages {
   }
 
   #record(work: unknown, nowMs: number): Failing {
-    this.#failing ??= new Map()
-    for (const [old, { lastMs }] of this.#failing) {
-      if (nowMs - lastMs < EVICT_MS) break
-      this.#failing.delete(old)
-    }
+    this.#failing ??= new BoundedMap(Number.POSITIVE_INFINITY)
+    this.#failing.evictWhile(({ lastMs }) => nowMs - lastMs >= EVICT_MS)
     const failing = this.#failing.get(work) ?? { sinceMs: nowMs, lastMs: nowMs, isReported: false }
     failing.lastMs = nowMs
-    this.#failing.delete(work)
     this.#failing.set(work, failing)
     return failing
   }

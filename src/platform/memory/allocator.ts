@@ -1,3 +1,4 @@
+import { addToCount } from '../collections/addToCount.ts'
 import { getOrInsert } from '../collections/getOrInsert.ts'
 import type { FairSemaphore } from '../time/fairSemaphore.ts'
 
@@ -159,8 +160,8 @@ export class MemoryAllocator {
   #count(allocation: Allocation, bytes: number): void {
     const { held, overdraft } = this.#stateOf(allocation.pool)
     const { connection, account } = allocation.owner
-    add(held, connection, bytes)
-    if (account !== '') add(held, account, bytes)
+    addToCount(held, connection, bytes)
+    if (account !== '') addToCount(held, account, bytes)
     if (overdraft === allocation) return
     if (bytes > 0) this.#share.forceAcquire(bytes)
     else this.#share.release(-bytes)
@@ -173,10 +174,4 @@ export class MemoryAllocator {
 
 function newState(): PoolState {
   return new PoolState()
-}
-
-function add(held: PoolState['held'], key: object | string, bytes: number): void {
-  const sum = (held.get(key) ?? 0) + bytes
-  if (sum === 0) held.delete(key)
-  else held.set(key, sum)
 }

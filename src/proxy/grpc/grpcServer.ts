@@ -1,4 +1,5 @@
 import {
+  addToCount,
   type Clock,
   type Http2Connection,
   type Http2Listener,
@@ -83,9 +84,7 @@ export class GrpcServer implements CallOwner {
   }
 
   heldChanged(connection: Http2Connection, byBytes: number): void {
-    const bytes = (this.#held.get(connection) ?? 0) + byBytes
-    if (bytes === 0) this.#held.delete(connection)
-    else this.#held.set(connection, bytes)
+    addToCount(this.#held, connection, byBytes)
     this.#heldBytes += byBytes
     if (byBytes < 0 || this.#heldBytes <= this.#heldBytesMax) return
     const [max] = [...this.#held].sort(([, a], [, b]) => b - a)
