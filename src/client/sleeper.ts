@@ -33,13 +33,3 @@ export class Sleeper {
     this.wake()
   }
 }
-
-/** Waits for the work, but no longer than `limitMs`. Rejects only if the work does in that time. */
-export async function waitAtMost(
-  clock: Clock,
-  limitMs: number,
-  work: Promise<unknown>
-): Promise<void> {
-  const sleeper = new Sleeper(clock)
-  await Promise.race([work, sleeper.sleep(limitMs)]).finally(() => sleeper.stop())
-}

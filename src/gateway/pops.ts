@@ -20,10 +20,9 @@ import {
   readMessages,
   tagSubscription,
   topicDelivery,
-  waitAtMost,
   withFailoverRetries
 } from '../client/parts.ts'
-import { type Clock, endOfTick, reasonOf, type Timer } from '../platform/index.ts'
+import { type Clock, endOfTick, reasonOf, settlesWithin, type Timer } from '../platform/index.ts'
 import { encodeGatewayStore, GatewayHead, RequestCode, ResponseCode } from '../protocol/index.ts'
 import { ROUTE_TOPIC } from './brokerGroups.ts'
 import { sendToDeadLetters } from './deadLetters.ts'
@@ -117,7 +116,7 @@ export class GatewayPops {
     const claimed = claiming.catch((error: unknown) => {
       if (isRejection(error, ResponseCode.FLOW_CONTROL)) rejection = error
     })
-    await waitAtMost(this.clock, CLAIM_WITHIN_MS, claimed)
+    await settlesWithin(this.clock, CLAIM_WITHIN_MS, claimed)
     if (rejection !== null) throw rejection
   }
 
@@ -264,7 +263,7 @@ export class GatewayPops {
   /** Makes other gateways wait for the messages that this one is about to release. */
   async announceStop(): Promise<void> {
     this.#isStopping = true
-    if (this.#holders.size > 0) await waitAtMost(this.clock, ANNOUNCE_WITHIN_MS, this.#send())
+    if (this.#holders.size > 0) await settlesWithin(this.clock, ANNOUNCE_WITHIN_MS, this.#send())
   }
 
   #send(): Promise<unknown> {

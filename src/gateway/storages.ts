@@ -6,15 +6,8 @@ import {
   TopicAdmin,
   type TopicRoute
 } from '../client/index.ts'
-import {
-  type Backend,
-  GatewayHome,
-  ITSELF,
-  LEADER_ID,
-  publishGroups,
-  waitAtMost
-} from '../client/parts.ts'
-import { pause, reasonOf, type Timer } from '../platform/index.ts'
+import { type Backend, GatewayHome, ITSELF, LEADER_ID, publishGroups } from '../client/parts.ts'
+import { pause, reasonOf, settlesWithin, type Timer } from '../platform/index.ts'
 import { ResponseCode } from '../protocol/index.ts'
 import { BrokerGroups, ROUTE_TOPIC } from './brokerGroups.ts'
 import { type Pausable, PauseCause } from './memory/pauses.ts'
@@ -90,9 +83,9 @@ export class GatewayStorages {
     const storages = new GatewayStorages(backend, await homesOf(backend, topic), home, onSlowed)
     routes.watch(ROUTE_TOPIC)
     await routes.refresh(ROUTE_TOPIC)
-    await waitAtMost(backend.platform.clock, PROBE_WITHIN_MS, storages.groups.refresh())
+    await settlesWithin(backend.platform.clock, PROBE_WITHIN_MS, storages.groups.refresh())
     const probed = Promise.all([...storages.all()].map(storage => storages.#probe(storage)))
-    await waitAtMost(backend.platform.clock, PROBE_WITHIN_MS, probed)
+    await settlesWithin(backend.platform.clock, PROBE_WITHIN_MS, probed)
     return storages
   }
 
@@ -325,7 +318,7 @@ async function firstGroup(backend: Backend, nameServers: NameServerAdmin): Promi
   const led = [...brokers].filter(([, { addresses }]) => addresses.has(LEADER_ID))
   for (const [name] of led.sort(([a], [b]) => compareText(a, b))) {
     const storage = new GatewayStorage(backend, name, backend.clientId, () => {})
-    await waitAtMost(backend.platform.clock, PROBE_WITHIN_MS, storage.probe())
+    await settlesWithin(backend.platform.clock, PROBE_WITHIN_MS, storage.probe())
     storage.close()
     if (!storage.isForeign) return name
   }

@@ -1,7 +1,7 @@
 import type { ISubscribePacket, ISubscription, IUnsubscribePacket } from 'mqtt-packet'
 import { isRejection } from '../client/index.ts'
-import { beginsWithWildcard, waitAtMost } from '../client/parts.ts'
-import { reasonOf } from '../platform/index.ts'
+import { beginsWithWildcard } from '../client/parts.ts'
+import { reasonOf, settlesWithin } from '../platform/index.ts'
 import { ResponseCode } from '../protocol/index.ts'
 import type { Connected } from './connecting.ts'
 import type { MqttConnection } from './connection.ts'
@@ -135,7 +135,7 @@ async function readRetained(
   )
   if (needed.length === 0) return
   session.retained ??= new RetainedScans(session, readTopics)
-  await waitAtMost(platform.clock, RETAINED_WITHIN_MS, session.retained.add(new Set(needed)))
+  await settlesWithin(platform.clock, RETAINED_WITHIN_MS, session.retained.add(new Set(needed)))
 }
 
 /** Returns the subscription, or the reason for rejecting it. */

@@ -1,7 +1,6 @@
-import { endOfTick, type Timer } from '../../platform/index.ts'
+import { endOfTick, settlesWithin, type Timer } from '../../platform/index.ts'
 import type { FieldsOf, RequestCode } from '../../protocol/index.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
-import { waitAtMost } from '../sleeper.ts'
 
 /** Interval of reports, ms. The leader frees the slots of a member that is silent for 10 s. */
 const REPORT_MS = 2_000
@@ -83,7 +82,7 @@ export class GroupSlots {
     this.#held -= this.#spare
     this.#spare = 0
     const left = this.#send({ leaves: this.#held === 0 })
-    await waitAtMost(this.#instance.platform.clock, LEAVE_WITHIN_MS, left)
+    await settlesWithin(this.#instance.platform.clock, LEAVE_WITHIN_MS, left)
   }
 
   async #flush(): Promise<void> {

@@ -1,4 +1,4 @@
-import type { Timer } from '../../platform/index.ts'
+import { settlesWithin, type Timer } from '../../platform/index.ts'
 import { RETRY_PREFIX, retryTopic } from '../../protocol/index.ts'
 import {
   type AssignmentListener,
@@ -19,7 +19,6 @@ import { checkFilter } from '../read/checkFilter.ts'
 import { LocalOffsetStore, RemoteOffsetStore } from '../read/offsets.ts'
 import { Sender } from '../send/sender.ts'
 import { Tracer } from '../send/tracer.ts'
-import { waitAtMost } from '../sleeper.ts'
 import { serveBrokerRequests } from './callbacks.ts'
 import { ConcurrentService } from './concurrentService.ts'
 import {
@@ -303,7 +302,7 @@ export class PushConsumer {
     const positioned = [...this.#loops.values()]
       .map(loop => loop.positioned)
       .concat(this.#popped.positioned)
-    await waitAtMost(clock, POSITIONED_WITHIN_MS, Promise.all(positioned))
+    await settlesWithin(clock, POSITIONED_WITHIN_MS, Promise.all(positioned))
   }
 
   /**
@@ -388,7 +387,7 @@ export class PushConsumer {
     rateLimit?.interrupt()
     for (const loop of this.#loops.values()) loop.end()
     const idle = [...queues.values()].map(process => this.#service.idle(process))
-    await waitAtMost(
+    await settlesWithin(
       instance.platform.clock,
       options.closeTimeoutMs,
       Promise.all([...idle, ...this.#releasing.values()])
@@ -533,7 +532,11 @@ export class PushConsumer {
     const leaving = (async () => {
       // Commit early, so that members that do not wait for the lock start near the right offset.
       await offsets.persist()
-      await waitAtMost(instance.platform.clock, options.closeTimeoutMs, this.#service.idle(process))
+      await settlesWithin(
+        instance.platform.clock,
+        options.closeTimeoutMs,
+        this.#service.idle(process)
+      )
       process.drop()
       await offsets.persist(HANDOVER_WITHIN_MS)
       offsets.remove(process.queue)

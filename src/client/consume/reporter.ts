@@ -1,4 +1,4 @@
-import { groupBy, type Timer } from '../../platform/index.ts'
+import { groupBy, settlesWithin, type Timer } from '../../platform/index.ts'
 import {
   type CallReport,
   type Failure,
@@ -12,7 +12,6 @@ import { asError, badArgument, isRejection } from '../errors.ts'
 import { encodeJson } from '../message/json.ts'
 import type { ReceivedMessage } from '../message/received.ts'
 import { putReports } from '../read/reports.ts'
-import { waitAtMost } from '../sleeper.ts'
 
 /** Shortest time between two rounds of requests, ms. */
 const MIN_INTERVAL_MS = 200
@@ -104,7 +103,7 @@ export class Reporter {
     this.#timer?.cancel()
     if (this.#timer === null) return
     const sent = this.#round.then(() => this.#send())
-    await waitAtMost(this.#instance.platform.clock, CLOSE_WITHIN_MS, sent)
+    await settlesWithin(this.#instance.platform.clock, CLOSE_WITHIN_MS, sent)
   }
 
   #add(call: Call, state: CallReport['state'], pauseMs: number, blocksQueue = false): void {

@@ -1,6 +1,5 @@
-import { waitAtMost } from '../../client/parts.ts'
 import type { Peers } from '../../gateway/index.ts'
-import { PeriodicTask, reasonOf } from '../../platform/index.ts'
+import { PeriodicTask, reasonOf, settlesWithin } from '../../platform/index.ts'
 import type { SessionsHost } from './host.ts'
 import { NEVER_SECONDS } from './session.ts'
 import type { SessionLog } from './sessionLog.ts'
@@ -169,7 +168,7 @@ export class ReleasedSessions {
     await Promise.all(settling)
     const { backend, storages } = this.#host
     if (hasWills && [...storages.all()].some(({ isFull }) => isFull))
-      await waitAtMost(backend.platform.clock, WILLS_WITHIN_MS, storages.flushed())
+      await settlesWithin(backend.platform.clock, WILLS_WITHIN_MS, storages.flushed())
   }
 
   #dueMs({ leftMs, expirySeconds, will }: Timed): number {

@@ -1,5 +1,6 @@
+import { settlesWithin } from '../../../platform/index.ts'
 import { type Lease, PopLeases } from '../../pop/popLeases.ts'
-import { Sleeper, waitAtMost } from '../../sleeper.ts'
+import { Sleeper } from '../../sleeper.ts'
 import type { ConsumerGroup } from '../group.ts'
 
 /**
@@ -119,7 +120,7 @@ export abstract class HeldMessages<Item> {
     this.leases.close()
     for (const item of this.items) this.abandon(item)
     const settled = popsEnded.then(() => this.leases.flush())
-    await waitAtMost(clock, CLOSE_WITHIN_MS, settled)
+    await settlesWithin(clock, CLOSE_WITHIN_MS, settled)
   }
 
   /** Releases the messages of an unfinished item, and aborts its listener call. */
