@@ -91,7 +91,7 @@ export interface LookupsHost extends SingleMessagesHost {
   readonly queues: QueueTable
   readonly readable: ReadableQueues
   readonly state: KeyValueStore
-  readonly index: KeyIndex | null
+  readonly index: KeyIndex
   readonly whole: WholeLog
   readonly tables: Tables
   readonly pullLimits: PullLimits
@@ -457,17 +457,16 @@ export class Lookups {
   }
 
   /**
-   * Returns the positions of messages that may have a key, newest first, at most `max`. Returns
-   * null if there is no key index. `origin`: see `KeySelection`.
+   * Returns the positions of messages that may have a key, newest first, at most `max`.
+   * `origin`: see `KeySelection`.
    */
   async positionsOfKey(
     topic: string,
     key: string,
     max: number,
     origin?: string
-  ): Promise<number[] | null> {
+  ): Promise<number[]> {
     const { index, tables } = this.#host
-    if (index === null) return null
     const from = Math.max(
       this.#startOf(topic),
       tables.compacted.has(topic) ? tables.trim.position : 0
@@ -486,15 +485,13 @@ export class Lookups {
     const { index } = this.#host
     const { startPosition } = this.#host.log()
     for (const hash of hashesOf(selection, this.#topics))
-      if (index?.mayContain(hash, sinceMs, startPosition)) return true
+      if (index.mayContain(hash, sinceMs, startPosition)) return true
     return false
   }
 
   /** Finds messages by key, the newest first if there are too many. */
   async query(query: KeyQuery): Promise<KeyQueryResult> {
     const { index, whole, tables } = this.#host
-    if (index === null)
-      return { messages: [], unreadable: 0, lastUpdateTimestamp: 0, lastUpdatePhysicalOffset: 0 }
     const candidates = new KeyCandidates(query, this.#topics)
     const includeTiered = query.includeTiered === true && !tables.compacted.has(query.topic)
     const localPosition = includeTiered ? 0 : this.#host.log().startPosition

@@ -44,7 +44,7 @@ t.test('only those who may read a group see why its handlers failed', async t =>
 
   const { lookups } = broker.store
   const offset = await eventually(
-    async () => (await lookups.positionsOfKey(SystemTopic.TIMER, messageId, 1))?.[0]
+    async () => (await lookups.positionsOfKey(SystemTopic.TIMER, messageId, 1))[0]
   )
   const byKey = { key: messageId, maxNum: 32, beginTimestamp: 0, endTimestamp: 2 ** 50 }
   const ways = [

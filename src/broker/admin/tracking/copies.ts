@@ -136,14 +136,12 @@ export class CopyReader {
       await this.#yielder.step(STEPS_PER_SEARCH)
       const positions = await lookups.positionsOfKey(topic, key, candidates, origin)
       const copies: Copy[] = []
-      for (const position of positions ?? []) {
+      for (const position of positions) {
         const copy = await this.at(position, isSelected)
         if (copy !== null && isSelected(copy) && copies.push(copy) > max) break
       }
-      const isExhaustive =
-        positions !== null && positions.length < candidates && copies.length <= max
-      const isAtLimit =
-        positions === null || copies.length > max || this.isFull || candidates > CANDIDATES_MAX
+      const isExhaustive = positions.length < candidates && copies.length <= max
+      const isAtLimit = copies.length > max || this.isFull || candidates > CANDIDATES_MAX
       if (!isExhaustive && !isAtLimit) continue
       this.isComplete &&= isExhaustive
       return copies.slice(0, max)

@@ -112,8 +112,8 @@ export class PendingIndex {
         READS_MAX,
         origin
       )
-      isCut ||= positions === null || positions.length >= READS_MAX
-      for (const position of positions ?? []) {
+      isCut ||= positions.length >= READS_MAX
+      for (const position of positions) {
         // Pending messages are relocated before their segment is trimmed.
         if (seen.has(position) || position < store.raft.log.startPosition) continue
         const copy = await reader.at(position)
