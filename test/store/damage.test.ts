@@ -7,7 +7,6 @@ import { createRealPlatform, type Logger, silentLogger } from '../../src/platfor
 import { ENTRY_HEADER_BYTES, EntryKind } from '../../src/raft/index.ts'
 import { dumpState, loadState } from '../../src/store/checkpoint/stateDump.ts'
 import { StateDamagedError } from '../../src/store/database/keyValueStore.ts'
-import { queueKey } from '../../src/store/database/tablesCodec.ts'
 import type { StoreOptions } from '../../src/store/index.ts'
 import { UNIT_BYTES } from '../../src/store/queues/consumeQueue.ts'
 import type { ScrubStatus } from '../../src/store/repair/scrubber.ts'
@@ -657,24 +656,6 @@ t.test('a queue that begins somewhere and has no message is not damaged', async 
   })
   t.equal(store.runtime().scrub.damaged, 0)
   await store.stop()
-})
-
-t.test('a wrong unit from before there were checksums is noticed, and built again', async t => {
-  const directory = t.testdir()
-  const { store, log, state } = await openLeader(directory, OPTIONS)
-  for (let i = 0; i < 4; i++) await send(store, message('T', 0, `body ${i}`))
-  await store.stop()
-  const key = queueKey('T', 0)
-  const [record] = await state.getMany([key])
-  await state.write([{ key, value: record!.subarray(0, 24) }], { sync: true })
-  await change(fileOf(directory, 'T/0', 0), bytes => {
-    bytes.copy(bytes, 2 * UNIT_BYTES, 0, UNIT_BYTES)
-    return bytes
-  })
-  const again = await open({ directory, log, state })
-  await t.rejects(pull(again.store, {}), /point to the wrong messages/)
-  t.strictSame((await pullAgain(again, 0)).texts, ['body 0', 'body 1', 'body 2', 'body 3'])
-  await again.store.stop()
 })
 
 // Found by seed 2025069093.

@@ -79,18 +79,15 @@ export function encodeQueue(queue: QueueRecord): KeyValueChange {
 }
 
 export function decodeQueue(key: Buffer, value: Buffer): QueueRecord {
-  const hasChecks = value.length >= QUEUE_BYTES
   return {
     topic: key.toString('utf8', 1, key.length - 5),
     queueId: getUint32(key, key.length - 4),
     minOffset: getInt64(value, 0),
     maxOffset: getInt64(value, 8),
     syncedOffset: getInt64(value, 16),
-    maxCrc: hasChecks ? getUint32(value, 24) : 0,
-    syncedCrc: hasChecks ? getUint32(value, 28) : 0,
-    // In records without checksums, the existing units stay unchecked and checksums start with the
-    // next one.
-    checkedFrom: hasChecks ? getInt64(value, 32) : getInt64(value, 8),
+    maxCrc: getUint32(value, 24),
+    syncedCrc: getUint32(value, 28),
+    checkedFrom: getInt64(value, 32),
     ...(value.length > QUEUE_BYTES ? { lacksFrom: getInt64(value, QUEUE_BYTES) } : {})
   }
 }

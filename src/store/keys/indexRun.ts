@@ -37,8 +37,8 @@ export interface RunRecord {
   lastPosition: number
   beginTime: number
   endTime: number
-  /** Absent if the run is older than checksums. */
-  checked?: boolean
+  /** Tells 0.5.0 that the file has checksums, as every file does. */
+  checked: boolean
 }
 
 /** The run's file is damaged and is being rebuilt from the log. The caller should retry. */
@@ -52,9 +52,8 @@ export class RunDamagedError extends Error {
 }
 
 /** Returns the size of its file. */
-export function runBytes({ records, checked }: RunRecord): number {
-  const pages = checked === true ? Math.ceil(records / PAGE_RECORDS) : 0
-  return records * RECORD_BYTES + pages * CRC_BYTES
+export function runBytes({ records }: RunRecord): number {
+  return records * RECORD_BYTES + Math.ceil(records / PAGE_RECORDS) * CRC_BYTES
 }
 
 function pageCrc(sequence: number, page: number, bytes: Buffer): number {
@@ -75,7 +74,6 @@ async function readPages(
   const from = first * PAGE_RECORDS
   const bytes = Math.min(count * PAGE_RECORDS, run.records - from) * RECORD_BYTES
   await readExactly(file, run, target, bytes, from * RECORD_BYTES)
-  if (run.checked !== true) return bytes
   const pages = Math.ceil(bytes / PAGE_BYTES)
   const crcs = Buffer.allocUnsafe(pages * CRC_BYTES)
   await readExactly(file, run, crcs, crcs.length, run.records * RECORD_BYTES + first * CRC_BYTES)

@@ -75,10 +75,7 @@ export class ConsumeQueue implements Arrival {
   flushedCrc = 0
   /** The same for `syncedOffset`. */
   syncedCrc = 0
-  /**
-   * Units below this offset have no checksums: they are older than checksums, or were never on this
-   * node.
-   */
+  /** Units below this offset have no checksums, because they were never on this node. */
   checkedFrom = 0
   /**
    * The units from here to `minOffset` are in tiered storage and have yet to be built on this node

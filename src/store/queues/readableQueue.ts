@@ -4,7 +4,7 @@ import type { ConsumeQueue, UnitSpan } from './consumeQueue.ts'
 /** A queue as reads see it: a consume queue, or a light message queue. */
 export type ReadableQueue = Pick<
   ConsumeQueue,
-  'topic' | 'queueId' | 'minOffset' | 'maxOffset' | 'removed' | 'checkedFrom' | 'spanInMemory'
+  'topic' | 'queueId' | 'minOffset' | 'maxOffset' | 'removed' | 'spanInMemory'
 > &
   Partial<Pick<ConsumeQueue, 'deliveredOffset'>> & {
     /** First unit that this member has built; absent if that is `minOffset`. */

@@ -36,10 +36,6 @@ export class GappedQueue implements ReadableQueue {
     return this.gaps.offsetOf(this.units.builtOffset ?? this.units.minOffset)
   }
 
-  get checkedFrom(): number {
-    return this.gaps.offsetOf(this.units.checkedFrom)
-  }
-
   get deliveredOffset(): number {
     return this.units.deliveredOffset ?? 0
   }

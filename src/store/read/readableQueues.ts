@@ -50,10 +50,6 @@ class BackfillingQueue implements ReadableQueue {
     return this.queue.removed
   }
 
-  get checkedFrom(): number {
-    return this.queue.checkedFrom
-  }
-
   spanInMemory(offset: number, into: UnitSpan): boolean {
     return this.queue.spanInMemory(offset, into)
   }

@@ -198,7 +198,6 @@ export class Reader {
   ): Promise<PullResult | null> {
     const span = new UnitSpan()
     if (await this.#host.queues.loadSpan(queue, selection.next, span)) {
-      selection.cold = true
       if (!queue.removed) this.#selectFromSpan(request, queue, span, selection)
       return null
     }
@@ -259,11 +258,9 @@ export class Reader {
       const spansUntil = request.maxSpan === undefined ? (request.spansGapsUntil ?? next) : 0
       if (next > selection.next && next > spansUntil) break
       selection.next = next
-      if (!queue.spanInMemory(selection.next, span)) {
-        if (!this.#host.queues.spanInCache(queue, selection.next, span))
-          return selection.next > selection.first
-        selection.cold = true
-      }
+      const hasSpan =
+        queue.spanInMemory(next, span) || this.#host.queues.spanInCache(queue, next, span)
+      if (!hasSpan) return next > selection.first
       this.#selectFromSpan(request, queue, span, selection)
     }
     return selection.lacked === null
@@ -494,8 +491,6 @@ export class Reader {
   }
 
   #found(queue: ReadableQueue, selection: Selection, chunks: Buffer[]): PullResult {
-    const wrong = selection.firstMismatch(queue, chunks)
-    if (wrong !== -1) throw this.#host.queues.damaged(queue, wrong, 'point to the wrong messages')
     let last = -1
     let bytes = 0
     for (const chunk of chunks) {

@@ -1,9 +1,6 @@
 import type { MemoryPool, MemoryReservation } from '../../platform/index.ts'
 import type { LogRanges } from '../pages/pageReader.ts'
-import { firstMismatch } from '../storedMessageView.ts'
 import { LARGE_MESSAGE_BYTES } from './deliveryPools.ts'
-import type { ReadableQueue } from './readableQueues.ts'
-import { splitChunks } from './wholeLog.ts'
 
 /** Messages selected by a pull, as runs of adjacent ones. */
 export class Selection {
@@ -24,8 +21,6 @@ export class Selection {
   /** `Visibility.start` if the next message is before it, otherwise 0. */
   skipsTo = 0
   done = false
-  /** Some units were read from the disk. */
-  cold = false
   /** Work of the filter for this pull, see `MessageFilter`. */
   work = 0
   diskReads = 0
@@ -70,20 +65,6 @@ export class Selection {
       }
     const isLarge = messages.length === 1 && this.bytes > LARGE_MESSAGE_BYTES
     return isLarge ? messages[0]! : Buffer.concat(messages)
-  }
-
-  /**
-   * Returns the offset of the first read message that does not belong to the queue, or -1. Only
-   * units without checksums (`checkedFrom`) may be wrong.
-   */
-  firstMismatch(queue: ReadableQueue, chunks: readonly Buffer[]): number {
-    if (!this.cold || this.first >= queue.checkedFrom) return -1
-    for (const [i, run] of splitChunks(chunks, this.lengths).entries()) {
-      const count = this.counts[i]! - (i === 0 ? 0 : this.counts[i - 1]!)
-      const wrong = firstMismatch(run, queue, this.nexts[i]! - count)
-      if (wrong !== -1) return wrong
-    }
-    return -1
   }
 
   /** Adds the message of the next unit. */

@@ -135,7 +135,7 @@ export class WholeLog implements MessageLog {
         break
       }
       chunks.push(chunk)
-      // At least one, because a damaged unit without a checksum may have any length.
+      // At least one, because a unit may be empty.
       for (let bytes = lengths[next++]!; bytes < chunk.length; ) bytes += lengths[next++]!
     }
     return chunks
@@ -204,7 +204,7 @@ export class WholeLog implements MessageLog {
 }
 
 /** Returns a view for each range in the result of `WholeLog.read`. */
-export function splitChunks(chunks: readonly Buffer[], lengths: readonly number[]): Buffer[] {
+function splitChunks(chunks: readonly Buffer[], lengths: readonly number[]): Buffer[] {
   const views: Buffer[] = []
   for (const chunk of chunks) {
     let at = 0

@@ -178,7 +178,6 @@ export class QueueRepair {
   async #matchesChecksum(job: Job): Promise<boolean> {
     const { queue, first, units, bytes } = job
     if (job.missing > 0 || job.refuted) return false
-    if (Math.max(first, queue.minOffset) < queue.checkedFrom) return false
     const { checks } = this.#host.files
     const blockEnd = checks.geometry.blockEnd(first)
     if (first + units !== Math.min(blockEnd, queue.flushedOffset)) return false

@@ -19,7 +19,6 @@ export class ReadableLightQueue implements ReadableQueue {
   readonly queueId = 0
   /** If the queue is recreated, it continues its offsets. */
   readonly removed = false
-  readonly checkedFrom = 0
   readonly #table: Units
   readonly #state: KeyValueStore
 
