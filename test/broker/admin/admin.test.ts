@@ -716,7 +716,7 @@ t.test('rates, latencies and texts of the runtime table', async t => {
   seconds(5, 4)
   t.strictSame(rates.perSecond('putMessages'), [4, 4, 4], 'over what there is')
   seconds(895, 10)
-  t.strictSame(rates.perSecond('putMessages'), [10, 10, 10], 'the ring has gone round')
+  t.strictSame(rates.perSecond('putMessages'), [10, 10, 10], 'the oldest samples are dropped')
   seconds(30, 20)
   t.strictSame(rates.perSecond('putMessages'), [20, 15, 10.5])
   t.strictSame(rates.perSecond('getFound', 'getMissed'), [3, 3, 3])

@@ -1,28 +1,23 @@
 import type { Clock, Timer } from '../../../platform/index.ts'
 
 /** Cumulative counters at one moment. */
-export type RateCounters = Record<(typeof COUNTER_NAMES)[number], number>
+export type RateCounters = Record<'putMessages' | 'getFound' | 'getMissed' | 'getMessages', number>
+
+/** The counters, and the busy time of the event loop, at a monotonic time. */
+type Sample = RateCounters & { atMs: number; busyMs: number }
 
 const SAMPLE_PERIOD_MS = 1_000
 /** Spans in GET_BROKER_RUNTIME_INFO, s. */
 const SPANS_SECONDS = [10, 60, 600] as const
 const SAMPLES_KEPT = 601
-const COUNTER_NAMES = ['putMessages', 'getFound', 'getMissed', 'getMessages'] as const
-/** A time, the counters, and the busy time of the event loop. */
-const CELLS_PER_SAMPLE = COUNTER_NAMES.length + 2
-const BUSY_CELL = CELLS_PER_SAMPLE - 1
 
-/**
- * Rates over the last 10, 60 and 600 s, from a sample each second. The samples are in a ring:
- *
- *   cells: [t0 p0 f0 m0 g0 b0 | t1 p1 f1 m1 g1 b1 | … ]   newest at (count - 1) % 601
- */
+/** Rates over the last 10, 60 and 600 s, from a sample each second. */
 export class RuntimeRates {
   readonly #clock: Clock
   readonly #counters: RateCounters
   readonly #busyMs: () => number
-  readonly #cells = new Float64Array(SAMPLES_KEPT * CELLS_PER_SAMPLE)
-  #count = 0
+  /** Oldest first. */
+  readonly #samples: Sample[] = []
   #timer: Timer | null = null
 
   /** Reads `counters` and `Host.busyMs` at each sample. */
@@ -43,12 +38,10 @@ export class RuntimeRates {
   }
 
   sample(): void {
-    const at = (this.#count % SAMPLES_KEPT) * CELLS_PER_SAMPLE
-    this.#cells[at] = this.#clock.monotonicMs()
-    for (let i = 0; i < COUNTER_NAMES.length; i++)
-      this.#cells[at + 1 + i] = this.#counters[COUNTER_NAMES[i]!]
-    this.#cells[at + BUSY_CELL] = this.#busyMs()
-    this.#count++
+    const { putMessages, getFound, getMissed, getMessages } = this.#counters
+    const atMs = this.#clock.monotonicMs()
+    const sample = { atMs, busyMs: this.#busyMs(), putMessages, getFound, getMissed, getMessages }
+    if (this.#samples.push(sample) > SAMPLES_KEPT) this.#samples.shift()
   }
 
   /**
@@ -56,38 +49,28 @@ export class RuntimeRates {
    * spans after a start, so that there are always three numbers: tools fail on an empty one.
    */
   perSecond(...names: (keyof RateCounters)[]): [number, number, number] {
-    return this.#growth(
-      names.map(name => 1 + COUNTER_NAMES.indexOf(name)),
-      1_000
-    )
+    return this.#growth(names, 1_000)
   }
 
   /** Returns the busy fraction of the event loop's time, 0 to 1, over the same spans. */
   utilization(): [number, number, number] {
-    return this.#growth([BUSY_CELL], 1)
+    return this.#growth(['busyMs'], 1)
   }
 
   /** Whether the span of 60 s is complete. */
   get coversMinute(): boolean {
-    return this.#count > SPANS_SECONDS[1]
+    return this.#samples.length > SPANS_SECONDS[1]
   }
 
-  #growth(cells: readonly number[], perMs: number): [number, number, number] {
+  #growth(names: readonly (keyof Sample)[], perMs: number): [number, number, number] {
+    const newest = this.#samples.at(-1)
+    if (newest === undefined) return [0, 0, 0]
     const rates = SPANS_SECONDS.map(span => {
-      const reach = Math.min(span, this.#count - 1, SAMPLES_KEPT - 1)
-      if (reach < 1) return 0
-      const newest = this.#at(this.#count - 1)
-      const oldest = this.#at(this.#count - 1 - reach)
-      const elapsedMs = this.#cells[newest]! - this.#cells[oldest]!
-      let difference = 0
-      for (const cell of cells)
-        difference += this.#cells[newest + cell]! - this.#cells[oldest + cell]!
+      const oldest = this.#samples.at(-1 - span) ?? this.#samples[0]!
+      const elapsedMs = newest.atMs - oldest.atMs
+      const difference = names.reduce((sum, name) => sum + (newest[name] - oldest[name]), 0)
       return elapsedMs > 0 ? (difference * perMs) / elapsedMs : 0
     })
     return rates as [number, number, number]
-  }
-
-  #at(sample: number): number {
-    return (sample % SAMPLES_KEPT) * CELLS_PER_SAMPLE
   }
 }
