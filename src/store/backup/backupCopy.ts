@@ -1,7 +1,7 @@
 /** Copies one snapshot to a backup target, and verifies the parts that are already there. */
 
 import { crc32 } from 'node:zlib'
-import { groupBy } from '../../platform/index.ts'
+import { forEachConcurrently, groupBy } from '../../platform/index.ts'
 import { type Manifest, manifestBytes, STATE_NAME } from '../../raft/index.ts'
 import {
   type BackupPoint,
@@ -87,8 +87,7 @@ export class BackupCopy {
   async #checkSizes(parts: readonly StoredPart[]): Promise<void> {
     const check = async ({ name, first, end }: StoredPart): Promise<void> =>
       this.#recordDamage(name, await damageOf(this.#options.target, name, end - first))
-    for (let at = 0; at < parts.length; at += SIZE_CHECKS_AT_ONCE)
-      await Promise.all(parts.slice(at, at + SIZE_CHECKS_AT_ONCE).map(check))
+    await forEachConcurrently(parts, check, SIZE_CHECKS_AT_ONCE)
   }
 
   /** Begins at `from` and wraps around. Resolves to the position at which it has stopped. */

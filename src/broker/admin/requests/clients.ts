@@ -1,5 +1,5 @@
 import { redeliveryNeeds } from '../../../access/index.ts'
-import { reasonOf } from '../../../platform/index.ts'
+import { forEachConcurrently, reasonOf } from '../../../platform/index.ts'
 import {
   type ClientConnection,
   type ConsumerConnection,
@@ -126,13 +126,11 @@ export const clientAdminHandlers: Handlers<MetadataContext> = {
         `the client does not support this feature. version=${versionName(old.version)}`
       )
     const consumerTable = new Map<string, QueueTable<number>>()
-    for (let i = 0; i < members.length; i += PARALLEL_MAX)
-      await Promise.all(
-        members.slice(i, i + PARALLEL_MAX).map(async member => {
-          const table = await offsetsOf(member, fields, broker)
-          if (table !== null) consumerTable.set(member.clientId, table)
-        })
-      )
+    const query = async (member: ClientInfo): Promise<void> => {
+      const table = await offsetsOf(member, fields, broker)
+      if (table !== null) consumerTable.set(member.clientId, table)
+    }
+    await forEachConcurrently(members, query, PARALLEL_MAX)
     return responseTo(request, {}, { consumerTable, messageQueueTable: [] })
   }
 }
