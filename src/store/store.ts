@@ -331,7 +331,8 @@ export class WritableStore {
     return this.#current.sizes
   }
 
-  get queues(): Omit<QueuePositions, 'find'> & Pick<ReadableQueues, 'queueIds' | 'topics'> {
+  get queues(): Omit<QueuePositions, 'find'> &
+    Pick<ReadableQueues, 'countInTopic' | 'queueIds' | 'topics'> {
     return this.#current.queues
   }
 

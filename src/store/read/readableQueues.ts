@@ -117,6 +117,13 @@ export class ReadableQueues extends QueuePositions {
     return this.#queues.queueIds(topic)
   }
 
+  /** Returns the number of messages in a topic's queues from an offset on; by default, all. */
+  countInTopic(topic: string, from = (queueId: number) => this.minOffset(topic, queueId)): number {
+    let count = 0
+    for (const id of this.queueIds(topic)) count += Math.max(0, this.count(topic, id, from(id)))
+    return count
+  }
+
   topics(): string[] {
     return this.#queues.topics()
   }

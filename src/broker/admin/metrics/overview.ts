@@ -76,9 +76,8 @@ export class OverviewService implements Feature<AdminContext> {
       if (oldest && (oldest.passed === passed || nowMs - oldest.measuredMs < AGE_VALID_MS))
         backlog.ageMs = Math.max(0, Math.round(wallMs - oldest.sinceMs))
     for (const topic of new Set([...store.tables.topics.keys(), ...store.queues.topics()])) {
-      const queueIds = store.queues.queueIds(topic)
-      overview.topics.set(topic, this.#topic(topic, queueIds))
-      await yielder.step(1 + queueIds.length)
+      overview.topics.set(topic, this.#topic(topic))
+      await yielder.step(1 + store.queues.queueIds(topic).length)
     }
     for (const { name, members } of consumers.groups()) overview.members.set(name, members.size)
     overview.logBytes = store.lookups.endPosition - store.raft.log.startPosition
@@ -103,8 +102,7 @@ export class OverviewService implements Feature<AdminContext> {
         const lag = (await mode.lag(topic, group, yielder, 'none')).messages
         if (lag === 0) continue
         backlog.lag = lag
-        let passed = -lag
-        for (const id of store.queues.queueIds(topic)) passed += store.queues.count(topic, id, 0)
+        const passed = store.queues.countInTopic(topic, () => 0) - lag
         const lagging = Object.assign(this.#lagging.get(key) ?? { topic, group }, { lag, passed })
         all.set(key, lagging)
         found.push([backlog, lagging])
@@ -131,18 +129,17 @@ export class OverviewService implements Feature<AdminContext> {
     }
   }
 
-  #topic(topic: string, queueIds: readonly number[]): TopicOverview {
+  #topic(topic: string): TopicOverview {
     const { queues, sizes, tables } = this.#broker.store
     const { compacted } = tables
     const size = sizes.of(topic)
     const row: TopicOverview = {
       bytes: size?.bytes,
       isEstimate: size?.isEstimate === true,
-      messages: 0,
+      messages: queues.countInTopic(topic),
       retentionMs: this.#retentionMs(topic),
       putTps: this.#rate(StatName.TOPIC_PUT_NUMS, topic)
     }
-    for (const id of queueIds) row.messages += queues.count(topic, id, queues.minOffset(topic, id))
     if (!compacted.has(topic) || size === null || size.messages === row.messages) return row
     // Relocated values are in no queue, and only the sum of all last values is known.
     row.bytes = Math.max(size.bytes, compacted.usage.of(topic))

@@ -19,7 +19,8 @@ import { ABORTED, abortsOf } from '../../features/workers/abortedJobs.ts'
 import { leasedGroups } from '../../features/workers/leasedGroups.ts'
 import type { ClientInfo } from '../../metadata/clients/index.ts'
 import { type Copy, CopyReader } from './copies.ts'
-import { runs, sourcesOf } from './queuedJobs.ts'
+import { sourcesOf } from './jobSummary.ts'
+import { runs } from './queuedJobs.ts'
 import { stateOf } from './states.ts'
 
 /** How long a member may take to respond, ms. */

@@ -78,32 +78,32 @@ async function countQueued(
   cancelled: CancelledIndex,
   broker: DeliveryContext
 ): Promise<void> {
-  const { store, modes, topics, platform } = broker
+  const { store, modes, platform } = broker
   const { tables, queues } = store
   const yielder = new Yielder(platform.clock)
-  const committed = (topic: string, queueId: number): number =>
-    queues.nextOffset({ group, topic, queueId })
-  const unconsumed = (topic: string): number =>
-    queues
-      .queueIds(topic)
-      .map(id => queues.count(topic, id, committed(topic, id), queues.maxOffset(topic, id)))
-      .reduce((sum, count) => sum + Math.max(0, count), 0)
   await store.offsets.awaitApplied()
-  for (const topic of new Set([origin, retryTopic(group), ...popRetryTopics(origin, group)])) {
-    if (topics.find(topic) === undefined) continue
+  for (const topic of sourcesOf(origin, group, broker)) {
+    const committed = (queueId: number): number => queues.nextOffset({ group, topic, queueId })
     const mode = modes.forGroup(topic, group)
     const lag = await mode.lag(topic, group, yielder)
     // A group without offsets has no lag, but would start at the first message.
     const hasStarted = mode.subQueues !== undefined || tables.offsets.has(`${topic}@${group}`)
-    const open = hasStarted ? lag.messages : Math.max(lag.messages, unconsumed(topic))
+    const unconsumed = hasStarted ? lag.messages : queues.countInTopic(topic, committed)
+    const open = Math.max(lag.messages, unconsumed)
     const running = await mode.running(topic, group, lag, yielder)
-    const hidden = await cancelled.count(broker, topic, queueId => committed(topic, queueId))
+    const hidden = await cancelled.count(broker, topic, committed)
     summary.running += running
     summary.waiting += open - running - hidden.count
     summary.unread += hidden.unread
   }
   summary.waiting = Math.max(0, summary.waiting)
   summary.dead += (await countDeadLetters(store, dlqTopic(group), yielder)).deadLetters
+}
+
+/** Returns the topics in whose queues a group gets the messages that were sent to `origin`. */
+export function sourcesOf(origin: string, group: string, { topics }: DeliveryContext): string[] {
+  const all = new Set([origin, retryTopic(group), ...popRetryTopics(origin, group)])
+  return [...all].filter(topic => topics.find(topic) !== undefined)
 }
 
 export async function entriesOf(

@@ -1,13 +1,11 @@
 import {
   featureProblem,
   PENDING_LIST_MAX,
-  popRetryTopics,
   type QueuedEntry,
   RequestCode,
   ResponseCode,
   response,
-  responseTo,
-  retryTopic
+  responseTo
 } from '../../../protocol/index.ts'
 import type { Handlers } from '../../core/handler.ts'
 import { Yielder } from '../../core/largeResponses.ts'
@@ -15,7 +13,7 @@ import type { DeliveryContext } from '../../features/delivery/context.ts'
 import type { MessageState, Span } from '../../features/delivery/index.ts'
 import type { ReportService } from '../../features/workers/index.ts'
 import { type Copy, CopyReader } from './copies.ts'
-import { entriesOf, PER_SOURCE_MAX } from './jobSummary.ts'
+import { entriesOf, PER_SOURCE_MAX, sourcesOf } from './jobSummary.ts'
 import type { PendingIndex } from './pendingIndex.ts'
 import { stateOf } from './states.ts'
 
@@ -90,12 +88,6 @@ export function runs({ state }: MessageState): boolean {
 /** A message that is delayed or paused here, without a failure, waits for a rate limit. */
 function waits({ state, retries = 0 }: MessageState): boolean {
   return ['QUEUED', 'BEHIND', 'DELAYED'].includes(state) || (state === 'PAUSED' && retries === 0)
-}
-
-/** Returns the topics in whose queues a group gets the messages that were sent to `origin`. */
-export function sourcesOf(origin: string, group: string, { topics }: DeliveryContext): string[] {
-  const all = new Set([origin, retryTopic(group), ...popRetryTopics(origin, group)])
-  return [...all].filter(topic => topics.find(topic) !== undefined)
 }
 
 function problemOf(topic: string, group: string, broker: DeliveryContext): string | null {

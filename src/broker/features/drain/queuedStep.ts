@@ -258,11 +258,7 @@ export class QueuedStep implements DrainStep {
   }
 
   #count(topic: string, from: (queue: QueueRef) => number): number {
-    const { queues } = this.#broker.store
-    let count = 0
-    for (const queueId of queues.queueIds(topic))
-      count += Math.max(0, queues.count(topic, queueId, from({ topic, queueId })))
-    return count
+    return this.#broker.store.queues.countInTopic(topic, queueId => from({ topic, queueId }))
   }
 }
 

@@ -74,7 +74,7 @@ async function planOf(
   groups: string[]
 ): Promise<Plan | null> {
   const name = topic.topicName
-  const hasValues = isCompacted(topic.attributes) && storedCount(broker, name) > 0
+  const hasValues = isCompacted(topic.attributes) && broker.store.queues.countInTopic(name) > 0
   const isStatic = topic.mapping !== undefined
   const isOrdered =
     isStatic || isOrderedForAll(topic) || groups.some(group => isOrderly(broker, topic, group))
@@ -152,7 +152,8 @@ export function isUnread(broker: AdminContext, drain: Round, { topic, groups }: 
   const { topicName, attributes } = topic
   if (groups.length > 0 || isCompacted(attributes) || drain.discards('ordered')) return false
   return (
-    storedCount(broker, topicName) > 0 && broker.consumers.groupsOfTopic(topicName).length === 0
+    broker.store.queues.countInTopic(topicName) > 0 &&
+    broker.consumers.groupsOfTopic(topicName).length === 0
   )
 }
 
@@ -201,7 +202,7 @@ export async function backlogsOf(
     const hasBegun = !hasOffsets || store.tables.offsets.has(`${name}@${group}`)
     const lag = hasBegun
       ? await mode.lag(name, group, yielder)
-      : { messages: storedCount(broker, name), sinceMs: 0 }
+      : { messages: broker.store.queues.countInTopic(name), sinceMs: 0 }
     backlogs.push((hasOffsets && (await filteredBacklog(broker, name, group))) || { ...lag, group })
   }
   if (liteGroups.length > 0)
@@ -237,10 +238,4 @@ async function filteredBacklog(
     if (oldest) backlog.sinceMs = Math.min(backlog.sinceMs, oldest.storeTimestamp)
   }
   return backlog
-}
-
-function storedCount({ store: { queues } }: AdminContext, topic: string): number {
-  return queues
-    .queueIds(topic)
-    .reduce((sum, id) => sum + queues.count(topic, id, queues.minOffset(topic, id)), 0)
 }
