@@ -297,19 +297,15 @@ class GroupSync {
       supersedes(record, remote.get(name))
     )
     for (const [key, record] of newer) {
-      const value = groupRecordText(record)
-      await invoke(
-        this.#broker,
-        address,
-        requestOf(RequestCode.PUT_KV_CONFIG, { namespace, key, value })
-      )
+      const fields = { namespace, key, value: groupRecordText(record) }
+      await callNameServer(this.#broker, address, requestOf(RequestCode.PUT_KV_CONFIG, fields))
     }
     if (!withLogId) return
     const { logId } = this.#broker.store.raft.status()
     const entry = { namespace: GROUP_LOGS, key: brokerName, value: logId }
     // The first id stays, so an empty broker that takes the name cannot make that log leap.
     if (!listing.firstLogIds.has(brokerName))
-      await invoke(this.#broker, address, requestOf(RequestCode.PUT_KV_CONFIG, entry))
+      await callNameServer(this.#broker, address, requestOf(RequestCode.PUT_KV_CONFIG, entry))
     state.hasLogId = true
   }
 
@@ -357,16 +353,16 @@ export async function queryGroups(
 ): Promise<GroupListing> {
   const list = async (namespace: string): Promise<ReadonlyMap<string, string>> => {
     const request = requestOf(RequestCode.GET_KVLIST_BY_NAMESPACE, { namespace })
-    const body = await invoke(broker, address, request)
-    return body === null ? new Map() : KVTable.decode(body).table
+    const { code, body } = await callNameServer(broker, address, request)
+    return code !== ResponseCode.SUCCESS || body === null ? new Map() : KVTable.decode(body).table
   }
   const [texts, firstLogIds] = await Promise.all([
     list(GROUP_RECORDS),
     withLogId ? list(GROUP_LOGS) : new Map<string, string>()
   ])
   const records = parseGroupRecords(texts, broker.platform.clock.wallMs())
-  const info = await invoke(broker, address, requestOf(RequestCode.GET_BROKER_CLUSTER_INFO))
-  const { brokerAddrTable, awaitedGroups } = ClusterInfo.decode(info)
+  const info = await callNameServer(broker, address, requestOf(RequestCode.GET_BROKER_CLUSTER_INFO))
+  const { brokerAddrTable, awaitedGroups } = ClusterInfo.decode(info.body)
   const groups = [...brokerAddrTable]
   const leaders = new Map(groups.map(([name, { brokerAddrs }]) => [name, brokerAddrs.get(0)]))
   const { brokerName } = broker.config.settings
@@ -379,16 +375,15 @@ export async function queryGroups(
   return { records, leaders, sharedAddresses, isPartial: Boolean(awaitedGroups), firstLogIds }
 }
 
-/** Resolves to the response's body; null if the namespace does not exist. */
-export async function invoke(
-  { client, config }: ClusterContext,
+/** Sends a signed request. Rejects unless the code is SUCCESS or QUERY_NOT_FOUND. */
+export async function callNameServer(
+  { client, config }: Pick<ClusterContext, 'client' | 'config'>,
   address: string,
   command: RemotingCommand
-): Promise<Buffer | null> {
+): Promise<RemotingCommand> {
   const { innerCredentials, registerTimeoutMs } = config.settings
-  const request = signed(command, innerCredentials)
-  const { code, remark, body } = await client.invoke(address, request, registerTimeoutMs)
-  if (code === ResponseCode.SUCCESS) return body
-  if (code === ResponseCode.QUERY_NOT_FOUND) return null
-  throw new Error(`code ${code}: ${remark ?? ''}`)
+  const reply = await client.invoke(address, signed(command, innerCredentials), registerTimeoutMs)
+  const { code, remark } = reply
+  if (code === ResponseCode.SUCCESS || code === ResponseCode.QUERY_NOT_FOUND) return reply
+  throw new Error(`the name server ${address} responds with code ${code}: ${remark ?? ''}`)
 }

@@ -25,8 +25,8 @@ import {
 import { CLUSTER, type TopicSettings } from '../../../store/index.ts'
 import {
   awaitsNameCheck,
+  callNameServer,
   type GroupListing,
-  invoke,
   queryGroups,
   queryNameServers
 } from '../../cluster/registration/clusterGroups.ts'
@@ -365,10 +365,10 @@ export class Placements {
     }
     // This group has registered the topic again. A name server that it cannot reach drops them all.
     const fields = { topic, clusterName, brokerName }
-    for (const address of topics.find(topic) === undefined ? nameServers : [])
-      invoke(this.#broker, address, requestOf(RequestCode.DELETE_TOPIC_IN_NAMESRV, fields)).catch(
-        () => {}
-      )
+    for (const address of topics.find(topic) === undefined ? nameServers : []) {
+      const request = requestOf(RequestCode.DELETE_TOPIC_IN_NAMESRV, fields)
+      callNameServer(this.#broker, address, request).catch(() => {})
+    }
     await this.#clear(DELETION, key)
   }
 

@@ -2,15 +2,13 @@
 import { pause } from '../../../../platform/index.ts'
 import {
   type QueueData,
-  type RemotingCommand,
   RequestCode,
-  ResponseCode,
   requestOf,
   responseHeader,
-  signed,
   TopicPerm,
   TopicRouteData
 } from '../../../../protocol/index.ts'
+import { callNameServer } from '../../../cluster/registration/clusterGroups.ts'
 import type { CoreContext } from '../../../core/context.ts'
 
 const POLL_MS = 50
@@ -33,7 +31,8 @@ export function routesAt(broker: CoreContext, topic: string): Promise<ServedRout
   const code = RequestCode.GET_ROUTEINFO_BY_TOPIC
   return Promise.all(
     broker.config.settings.nameServers.map(async address => {
-      const reply = await call(broker, address, requestOf(code, { topic, canRepeat: true }))
+      const request = requestOf(code, { topic, canRepeat: true })
+      const reply = await callNameServer(broker, address, request)
       const { canRepeat = false, hasStaleReports = false } = responseHeader(code, reply)
       return { ...TopicRouteData.decode(reply.body), canRepeat, hasStaleReports }
     })
@@ -63,27 +62,13 @@ export async function replaceInOrderConf(
   const { nameServers, brokerName } = broker.config.settings
   const entry = { namespace: 'ORDER_TOPIC_CONFIG', key: topic }
   for (const address of nameServers) {
-    const reply = await call(broker, address, requestOf(RequestCode.GET_KV_CONFIG, entry))
+    const reply = await callNameServer(broker, address, requestOf(RequestCode.GET_KV_CONFIG, entry))
     const before = responseHeader(RequestCode.GET_KV_CONFIG, reply).value ?? ''
     const value = before
       .split(';')
       .map(part => (part.startsWith(`${brokerName}:`) ? to + part.slice(brokerName.length) : part))
       .join(';')
-    if (value !== before)
-      await call(broker, address, requestOf(RequestCode.PUT_KV_CONFIG, { ...entry, value }))
+    const change = requestOf(RequestCode.PUT_KV_CONFIG, { ...entry, value })
+    if (value !== before) await callNameServer(broker, address, change)
   }
-}
-
-async function call(
-  { client, config }: CoreContext,
-  address: string,
-  command: RemotingCommand
-): Promise<RemotingCommand> {
-  const { innerCredentials, registerTimeoutMs } = config.settings
-  const reply = await client.invoke(address, signed(command, innerCredentials), registerTimeoutMs)
-  if (reply.code === ResponseCode.SUCCESS || reply.code === ResponseCode.QUERY_NOT_FOUND)
-    return reply
-  throw new Error(
-    `the name server ${address} responds with code ${reply.code}: ${reply.remark ?? ''}`
-  )
 }
