@@ -1,4 +1,4 @@
-import { pause } from '../../../platform/index.ts'
+import { PeriodicTask, pause } from '../../../platform/index.ts'
 import {
   ClusterInfo,
   isOneway,
@@ -44,13 +44,14 @@ export class OtherGroups {
   #addresses: ReadonlyMap<string, string> = new Map()
   /** Monotonic time at which the cached addresses expire, in ms. */
   #staleMs = 0
-  #refreshing: Promise<void> | null = null
+  readonly #refresh: PeriodicTask
   /** Requests by topic. */
   readonly #inFlight = new QuotaUsage()
   readonly #limit: FairLimit
 
   constructor(broker: Needs) {
     this.#broker = broker
+    this.#refresh = new PeriodicTask(broker.platform.clock, () => this.#queryNameServers())
     // A group that restarts may come back at another group's address.
     broker.client.onDisconnect(() => {
       this.#staleMs = 0
@@ -101,7 +102,7 @@ export class OtherGroups {
     for (;;) {
       try {
         const isKnown = this.#addresses.has(brokerName) && clock.monotonicMs() < this.#staleMs
-        if (!isKnown) await this.#refresh()
+        if (!isKnown) await this.#refresh.run()
         const address = this.#addresses.get(brokerName)
         if (address === undefined)
           throw new RemotingError(
@@ -120,13 +121,6 @@ export class OtherGroups {
         await pause(clock, RETRY_MS)
       }
     }
-  }
-
-  #refresh(): Promise<void> {
-    this.#refreshing ??= this.#queryNameServers().finally(() => {
-      this.#refreshing = null
-    })
-    return this.#refreshing
   }
 
   /** Keeps the known addresses if no name server is reachable. */
