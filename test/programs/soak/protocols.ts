@@ -144,7 +144,8 @@ async function openMqtt({ ports, round, checker }: Visit, closer: Closer): Promi
 }
 
 async function openAmqp({ ports, round, checker }: Visit, closer: Closer): Promise<Session> {
-  const security = ca && { transport: 'tls' as const, ca, servername: 'mq', username, password }
+  // The certificate names addresses. rhea would send one as the server name, which TLS forbids.
+  const security = ca && { transport: 'tls' as const, ca, servername: '', username, password }
   const connection = await connect(closer, ports.amqp, {
     container_id: `jms-${round}`,
     ...security
