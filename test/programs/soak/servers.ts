@@ -18,6 +18,8 @@ export const PORTS: GatewayPorts = { grpc: 8081, mqtt: 1883, amqp: 5672 }
 const SEGMENT_BYTES = 1_048_576
 /** Retention has its defaults: small disks cause the trims. */
 const SETTINGS = [
+  // Restores the default: the chaos test forbids the deletion of unexpired segments.
+  'cleanFileForciblyEnable=',
   // These would otherwise keep growing for longer than the run lasts.
   'autoDeleteUnusedStats=true',
   'tailCacheBytes=4194304'
