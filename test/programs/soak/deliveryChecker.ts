@@ -25,6 +25,7 @@ export class DeliveryChecker {
   readonly failures: Record<string, string> = {}
   #round = 0
   #number = 0
+  readonly #sending = new Set<string>()
   readonly #missing = new Set<string>()
   readonly #received = new Set<string>()
 
@@ -36,12 +37,15 @@ export class DeliveryChecker {
   async send(kind: string, send: (payload: Payload) => Promise<unknown>): Promise<void> {
     const id = `${this.#round}/${kind}/${this.#number++}`
     this.counts[kind] ??= { acknowledged: 0, failed: 0, lost: 0 }
+    this.#sending.add(id)
     try {
       await send({ id, padding: PADDING })
     } catch (error) {
       this.counts[kind].failed += 1
       this.failures[kind] = String(error)
       return
+    } finally {
+      this.#sending.delete(id)
     }
     this.counts[kind].acknowledged += 1
     if (!this.#received.has(id)) this.#missing.add(id)
@@ -55,6 +59,14 @@ export class DeliveryChecker {
   /** Returns whether all acknowledged messages have arrived, or those of one kind. */
   isComplete(kind?: string): boolean {
     return ![...this.#missing].some(id => kind === undefined || kindOf(id) === kind)
+  }
+
+  /** Describes the sends without a response, and the acknowledged messages that have not arrived. */
+  waits(): string[] {
+    return [
+      ...Array.from(this.#sending, id => `the response to ${id}`),
+      ...Array.from(this.#missing, id => `the delivery of ${id}`)
+    ]
   }
 
   /** Ends the round. Returns the ids of its lost messages. */

@@ -23,6 +23,8 @@ const LONG_LIVED = {
 const SAMPLES = 120
 const FAULTS = 52
 const FAULT_INTERVAL_MS_MIN = 10_000
+/** A round takes seconds, and about 30 if a fault makes a lease expire. */
+const SLOW_ROUND_MS = 45_000
 
 export interface HoursOptions {
   readonly minutes: number
@@ -49,7 +51,7 @@ export async function runHours(
   await faults.lead(SURVIVOR)
   if (options.isJudged) await fillAuditRings(admin, servers.addresses.get(SURVIVOR)!)
   const workload = new Workload({ cluster: CLUSTER, nameServers, ports: PORTS, platform, perKind })
-  await workload.start()
+  await reportingWaits('The start', workload, workload.start())
   const { checker } = workload
   const startMs = performance.now()
   const elapsedMs = (): number => performance.now() - startMs
@@ -82,7 +84,7 @@ export async function runHours(
   const load = async (): Promise<void> => {
     for (let round = 0, sampledMs = Number.NEGATIVE_INFINITY; elapsedMs() < lengthMs; round++) {
       const roundMs = elapsedMs()
-      const lost = await workload.round(round)
+      const lost = await reportingWaits(`Round ${round}`, workload, workload.round(round))
       if (lost.length > 0) record({ problem: `lost: ${lost.join(', ')}` })
       checkMemory()
       const ended = servers.ended()
@@ -112,6 +114,18 @@ export async function runHours(
   }
   record({ counts: checker.counts, isLast: true })
   console.log('The last failure of each kind of send:', checker.failures)
+}
+
+/** Resolves like `work`. While that is slow, it prints what the load waits for. */
+function reportingWaits<T>(name: string, workload: Workload, work: Promise<T>): Promise<T> {
+  const startMs = performance.now()
+  const timer = setInterval(() => {
+    const seconds = Math.round((performance.now() - startMs) / 1000)
+    console.log(
+      [`${name} has lasted ${seconds} s, and waits for:`, ...workload.waits()].join('\n  ')
+    )
+  }, SLOW_ROUND_MS)
+  return work.finally(() => clearInterval(timer))
 }
 
 /**

@@ -42,11 +42,11 @@ const ca = IS_PRODUCTION ? readFileSync(CLIENTS_CA) : undefined
 const { accessKey: username, secretKey: password } = APPLICATION
 
 /** Each returns an attempt, to be repeated until it resolves. Only the first to connect sends. */
-export const PROTOCOLS = [
-  attemptOf('gRPC', openGrpc),
-  attemptOf('MQTT', openMqtt),
-  attemptOf('AMQP', openAmqp)
-]
+export const PROTOCOLS = {
+  gRPC: attemptOf('gRPC', openGrpc),
+  MQTT: attemptOf('MQTT', openMqtt),
+  AMQP: attemptOf('AMQP', openAmqp)
+}
 
 function attemptOf(kind: string, open: (visit: Visit, closer: Closer) => Promise<Session>) {
   return (visit: Visit): (() => Promise<void>) => {

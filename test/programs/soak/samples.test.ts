@@ -44,5 +44,7 @@ t.test('only an acknowledged message that never arrives is lost', async t => {
   t.ok(checker.isComplete())
   await checker.send('lost', async () => {})
   t.notOk(checker.isComplete())
+  void checker.send('slow', () => new Promise(() => {}))
+  t.strictSame(checker.waits(), ['the response to 0/slow/3', 'the delivery of 0/lost/2'])
   t.strictSame(checker.endRound(), ['0/lost/2'])
 })

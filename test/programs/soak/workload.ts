@@ -44,12 +44,20 @@ export interface Target {
   readonly perKind: number
 }
 
+/** A part of the load that is in progress. */
+interface Step {
+  readonly name: string
+  /** The error of its latest attempt. */
+  failure?: unknown
+}
+
 export class Workload {
   readonly checker = new DeliveryChecker()
   readonly #target: Target
   readonly #options: Pick<Target, 'nameServers' | 'platform'>
   readonly #admin: Admin
   readonly #receive = (payload: Payload): void => this.checker.receive(payload)
+  readonly #steps = new Set<Step>()
   #mq!: Client
   #chats!: PushConsumer
   #puller!: PushConsumer
@@ -142,14 +150,13 @@ export class Workload {
       this.checker.send('recurring', value =>
         this.#mq.every({ everyMs: DELAY_MS }, Jobs, value, { name: `job-${round}` })
       ),
-      this.#cancel().catch(noop),
-      ...PROTOCOLS.map(visit => {
+      this.#step('the cancellation', () => this.#cancel()).catch(noop),
+      ...Object.entries(PROTOCOLS).map(([kind, visit]) => {
         const { ports, perKind } = this.#target
         const until = (condition: () => boolean) => this.#until(condition, TIMEOUT_MS / 20)
+        const attempt = visit({ ports, perKind, round, until, checker: this.checker })
         // A message that this leaves behind is reported as lost.
-        return this.#retrying(visit({ ports, perKind, round, until, checker: this.checker })).catch(
-          noop
-        )
+        return this.#retrying(attempt, `the ${kind} client`).catch(noop)
       })
     ])
     await this.#until(() => this.checker.isComplete(), TIMEOUT_MS).catch(noop)
@@ -159,7 +166,9 @@ export class Workload {
     })
     await this.#retrying(() => this.#mq.removeRepeatingJob(Jobs, `job-${round}`))
     for (const name of liteTopics) await this.#retrying(() => this.#chats.unsubscribeLite(name))
-    await Promise.all([...consumers, visitor].map(client => client.close()))
+    await this.#step('the clients to close', () =>
+      Promise.all([...consumers, visitor].map(client => client.close()))
+    )
     const groups = [groupOf(daily).group, groupOf(dailyKeys).group, `DailyPullers-${round}`]
     for (const group of groups)
       await this.#atLeader(at => this.#admin.topics.deleteGroup(at, group, true))
@@ -167,6 +176,14 @@ export class Workload {
     for (const name of [daily.name, dailyKeys.name, ...groups.map(group => `%RETRY%${group}`)])
       await this.#retrying(() => this.#admin.deleteTopic(this.#target.cluster, name))
     return this.checker.endRound()
+  }
+
+  /** Describes what the start or the current round waits for. */
+  waits(): string[] {
+    const steps = Array.from(this.#steps, ({ name, failure }) =>
+      failure === undefined ? name : `${name}, after ${failure}`
+    )
+    return [...steps, ...this.checker.waits()]
   }
 
   async close(): Promise<void> {
@@ -215,22 +232,32 @@ export class Workload {
   #atLeader(run: (address: string) => Promise<unknown>): Promise<void> {
     return this.#retrying(async () => {
       for await (const address of this.#admin.eachLeader(this.#target.cluster)) await run(address)
-    })
+    }, String(run))
   }
 
   #times<T>(make: (number: number) => T): T[] {
     return Array.from({ length: this.#target.perKind }, (_, number) => make(number))
   }
 
-  async #retrying<T>(run: () => Promise<T>): Promise<T> {
+  /** Lists `run` in `waits` until it has settled. */
+  #step<T>(name: string, run: (step: Step) => Promise<T>): Promise<T> {
+    const step = { name }
+    this.#steps.add(step)
+    return run(step).finally(() => this.#steps.delete(step))
+  }
+
+  #retrying<T>(run: () => Promise<T>, name = String(run)): Promise<T> {
     const { clock } = this.#target.platform
-    for (const endMs = clock.monotonicMs() + TIMEOUT_MS; ; await pause(clock, DELAY_MS)) {
-      try {
-        return await run()
-      } catch (error) {
-        if (clock.monotonicMs() > endMs) throw error
+    return this.#step(name, async step => {
+      for (const endMs = clock.monotonicMs() + TIMEOUT_MS; ; await pause(clock, DELAY_MS)) {
+        try {
+          return await run()
+        } catch (error) {
+          step.failure = error
+          if (clock.monotonicMs() > endMs) throw error
+        }
       }
-    }
+    })
   }
 
   async #until(condition: () => boolean, timeoutMs: number): Promise<void> {
