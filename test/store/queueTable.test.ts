@@ -1,4 +1,7 @@
-// tier: fast
+// tier: fast; needs: own-process
+import process from 'node:process'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import t from 'tap'
 import { QueueTable } from '../../src/store/queues/queueTable.ts'
 
@@ -19,3 +22,25 @@ for (const removed of COLLIDING)
     for (const queue of queues)
       t.equal(table.findByBytes(...range(queue.topic)), queue.topic === removed ? null : queue)
   })
+
+t.test('the name of a topic does not retain a pooled buffer', async t => {
+  setFlagsFromString('--expose-gc')
+  const collect = runInNewContext('gc') as () => void
+  const bufferBytes = (): number => {
+    // V8 frees buffers in the background, and the next collection waits for that.
+    collect()
+    collect()
+    return process.memoryUsage().arrayBuffers
+  }
+  const table = new QueueTable()
+  const before = bufferBytes()
+  for (let topic = 0; topic < 1_000; topic++) {
+    const name = Buffer.from(`Topic${topic}`)
+    if (topic % 2 === 0) table.obtain(String(name), 0)
+    else table.obtainByBytes(name, 0, name.length, 0)
+    // Other work uses up the pooled buffer before the next topic is created.
+    for (let i = 0; i < 4; i++) Buffer.allocUnsafe(Buffer.poolSize / 4)
+  }
+  const bytes = (bufferBytes() - before) / table.count
+  t.ok(bytes < 1_000, `${bytes} bytes for each topic`)
+})

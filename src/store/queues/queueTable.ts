@@ -94,7 +94,8 @@ export class QueueTable {
     const hash = hashOf(bytes, 0, bytes.length)
     const added: TopicQueues = {
       topic,
-      bytes,
+      // Not from the pool of small buffers, of which each topic would retain a whole one.
+      bytes: Buffer.alloc(bytes.length, bytes),
       keySeed: topicSeed(bytes),
       queues: new Map(),
       next: this.#byHash.get(hash) ?? null
