@@ -77,6 +77,11 @@ export async function runHours(
     }
     before = { usages, messages }
     const info = await admin.brokers.runtimeInfo(servers.addresses.get(SURVIVOR)!).catch(() => null)
+    if (info !== null) {
+      const { buffers, blocks } = usages.get(SURVIVOR)!
+      const caches = Number(info.get('memoryUsedBytes_caches')) / 1e6
+      values.smallBuffers = { [SURVIVOR]: buffers - blocks - caches }
+    }
     const trimmedBytes = Number(info?.get('commitLogMinOffset') ?? 0)
     record({ values, counts: checker.counts, trimmedBytes })
   }

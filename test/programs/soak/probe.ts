@@ -14,6 +14,8 @@ export interface Usage {
   readonly heap: number
   /** MB. */
   readonly buffers: number
+  /** The part of `buffers` that is in large blocks, MB. Only servers measure it. */
+  readonly blocks: number
   /** MB, without V8's young generation, which V8 resizes between 1 and 64 MB with the load. */
   readonly rss: number
   readonly descriptors: number
@@ -21,9 +23,13 @@ export interface Usage {
   readonly cpuMs: number
 }
 
+/** Pools and rings grow in steps of at least this size, bytes. */
+const BLOCK_BYTES_MIN = 128 * 1024
+
 setFlagsFromString('--expose-gc')
 const collectGarbage = runInNewContext('gc') as () => void
 let measuringMs = 0
+let blocks: WeakRef<ArrayBufferLike>[] = []
 
 /** Returns the CPU time of this process, ms. */
 export function cpuMs(): number {
@@ -35,13 +41,17 @@ export function cpuMs(): number {
 export function ownUsage(): Usage {
   const beforeMs = cpuMs()
   collectGarbage()
+  // V8 frees buffers in the background, and the next collection waits for that.
+  collectGarbage()
   const { rss, arrayBuffers, heapUsed } = process.memoryUsage()
   const code = getHeapCodeStatistics()
   const heap = heapUsed - code.code_and_metadata_size - code.bytecode_and_metadata_size
   const young = getHeapSpaceStatistics().find(space => space.space_name === 'new_space')!
+  blocks = blocks.filter(block => block.deref() !== undefined)
   const usage = {
     heap: heap / 1e6,
     buffers: arrayBuffers / 1e6,
+    blocks: blocks.reduce((sum, block) => sum + block.deref()!.byteLength, 0) / 1e6,
     rss: (rss - young.physical_space_size) / 1e6,
     descriptors: readdirSync('/dev/fd').length,
     cpuMs: beforeMs - measuringMs
@@ -55,8 +65,26 @@ export async function usageAt(path: string): Promise<Usage> {
   return JSON.parse(await text(connect(path)))
 }
 
+/** Records the large allocations of the two kinds that pools and rings use. */
+function watchBlocks(): void {
+  const watched = <View extends ArrayBufferView>(view: View): View => {
+    if (view.byteLength >= BLOCK_BYTES_MIN) blocks.push(new WeakRef(view.buffer))
+    return view
+  }
+  const { allocUnsafeSlow } = Buffer
+  Buffer.allocUnsafeSlow = bytes => watched(allocUnsafeSlow(bytes))
+  globalThis.Float64Array = new Proxy(Float64Array, {
+    construct(type, args) {
+      const array: Float64Array = Reflect.construct(type, args)
+      // With other arguments it may be a view of existing memory.
+      return typeof args[0] === 'number' ? watched(array) : array
+    }
+  })
+}
+
 const path = process.env['LEDGERMQ_SOAK_SOCKET']
 if (path !== undefined) {
+  watchBlocks()
   rmSync(path, { force: true })
   createServer(socket => socket.on('error', () => {}).end(JSON.stringify(ownUsage())))
     .listen(path)

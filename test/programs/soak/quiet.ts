@@ -65,8 +65,6 @@ export async function runQuiet(days: number, add: (sample: Sample) => void): Pro
     await pause(clock, HEARTBEATS_MS)
     clock.stall(hour * HOUR_MS - clock.monotonicMs())
     if (hour % 24 !== 0) continue
-    // V8 frees buffers in the background, and the next collection waits for that.
-    ownUsage()
     const { heap, buffers } = ownUsage()
     add({ at: hour / 24, values: { heap: { [SERIES]: heap }, buffers: { [SERIES]: buffers } } })
   }

@@ -27,6 +27,18 @@ t.test('a heap that keeps growing fails a run that is long enough', async t => {
   t.strictSame(problemsOf(run, false), [])
 })
 
+t.test('one pooled buffer of 8 KB that each of 720 rounds retains fails a run', async t => {
+  const run = runOf(() => 30)
+  const samples = run.samples.map(sample => {
+    const leaked = (8 * sample.at * 8192) / 1e6
+    const values = { buffers: { n0: 30 + leaked }, smallBuffers: { n0: 3 + leaked } }
+    return { ...sample, values }
+  })
+  t.strictSame(problemsOf({ ...run, samples }, true), [
+    'Buffers without large blocks and caches, MB: n0 grew from 5.9 to 7.9'
+  ])
+})
+
 t.test('a loss, a kind that stalls and a missing end fail a run', async t => {
   const counts = { plain: { acknowledged: 60, failed: 30, lost: 2 } }
   const run = runOf(() => 30, { counts, isLast: false })

@@ -10,6 +10,8 @@ import type { Counts } from './deliveryChecker.ts'
 export const MEASURES = {
   heap: { title: 'Heap after garbage collection, MB', ratio: 0.04, slack: 0.5 },
   buffers: { title: 'Buffers outside the heap, MB', ratio: 0.2, slack: 4 },
+  // The steps of pools and rings would hide a leak of some KB in each round.
+  smallBuffers: { title: 'Buffers without large blocks and caches, MB', ratio: 0, slack: 1 },
   rss: { title: 'Resident memory without the young generation, MB', ratio: 0.15, slack: 8 },
   descriptors: { title: 'Open descriptors', ratio: 0.1, slack: 5 },
   state: { title: 'State, KB', ratio: 0.1, slack: 4 },
