@@ -269,6 +269,14 @@ export class LedgerMq implements System {
     if (leader !== null) await processes.stop(leader)
   }
 
+  /** Kills one broker and its supervisor with SIGKILL. */
+  async killBroker(address: string): Promise<void> {
+    const { layout, processes } = this.#session!
+    const member = layout.brokers.find(each => addressOf(each) === address)!
+    for (const pid of await Promise.all([processes.pid(member), processes.brokerPid(member)]))
+      process.kill(pid!, 'SIGKILL')
+  }
+
   /** kill -9 of all three at once. */
   async killBrokers(): Promise<void> {
     const { layout, processes } = this.#session!

@@ -200,6 +200,11 @@ export class RocketMq implements System {
     return [...this.#brokers.keys()].map(port => `127.0.0.1:${port}`)
   }
 
+  /** Kills one broker with SIGKILL. */
+  killBroker(address: string): Promise<void> {
+    return ended(this.#brokers.get(Number(address.split(':').at(-1)))!, 'SIGKILL')
+  }
+
   async stop(): Promise<void> {
     await this.#admin?.close()
     await this.#children.stop()

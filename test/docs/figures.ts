@@ -9,6 +9,7 @@ import { generatedPage } from '../programs/interop/results.ts'
 import type { StepResult } from '../runner/runSchedule.ts'
 import { stepsOf } from '../runner/steps.ts'
 import { allSuites } from '../runner/suites.ts'
+import { CHINESE, ENGLISH, failoverTable, failoverTrials } from './failoverTable.ts'
 import { code, table } from './markdown.ts'
 
 /** A run of `scripts/suite.sh`, in test/docs/results/runs.json. */
@@ -305,6 +306,8 @@ const TABLES: Readonly<Record<string, () => string>> = {
   release: () => runsTable('release'),
   previous: () => runsTable('previous'),
   earlier: () => runsTable('earlier'),
+  failover: () => failoverTable(ENGLISH),
+  'failover-zh': () => failoverTable(CHINESE),
   steps: stepsTable,
   search: searchTable
 }
@@ -328,6 +331,9 @@ const FIGURES: Readonly<Record<string, () => string>> = {
   controller1: () => zoneRatio('zones', '1 thread'),
   controller4: () => zoneRatio('zones', '4 threads'),
   controller64: () => zoneRatio('zones', '64 threads'),
+  failoverTrials: () => `${Math.min(...failoverTrials().map(trials => trials.length))}`,
+  failoverRelease: () => failoverTrials()[0]![0]!.version,
+  failoverCommit: () => failoverTrials().at(-1)![0]!.version,
   javaMemory: () => whole(memoryOf(reportsOf('rocketmq5-tls', 'java'))),
   javaPeerMemory: () => whole(memoryOf(reportsOf('rocketmq5-tls', 'java', 1))),
   rate: () => whole(rateOf(reportsOf('rocketmq5', '1k'))),
@@ -345,12 +351,18 @@ const PHRASES: Readonly<Record<string, readonly string[]>> = {
   'README.md': [
     'neither waits for fsync | {dledger1} | {dledger4} | {dledger64} |',
     'both with fsync | {controller1} | {controller4} | {controller64} |',
-    'medians of {pairs} alternating pairs'
+    'medians of {pairs} alternating pairs',
+    'sums of {failoverTrials} trials',
+    'RocketMQ {failoverRelease} has a controller',
+    'LedgerMQ (commit {failoverCommit})'
   ],
   'README.zh-CN.md': [
     '都不等待刷盘 | {dledger1} | {dledger4} | {dledger64} |',
     '都同步刷盘 | {controller1} | {controller4} | {controller64} |',
-    '交替测量 {pairs} 对'
+    '交替测量 {pairs} 对',
+    '各 {failoverTrials} 次试验',
+    'RocketMQ {failoverRelease} 使用 Controller',
+    'LedgerMQ（提交 {failoverCommit}）'
   ],
   'bench/README.md': [
     'commit {commit} with Node.js {node} ',

@@ -316,6 +316,16 @@ const COMPATIBILITY: Suite[] = [
       night(20, '--seeds 1..5')
     ]
   },
+  {
+    name: 'failover-state',
+    checks: "what a failover keeps, beside RocketMQ 5.5.1's controller mode: --trials 3 --record",
+    after: 'replicated tables, timers, POP, locks',
+    command: program('failoverState/main'),
+    needs: ['git', ...JAVA],
+    results: 'output',
+    cores: 'all',
+    steps: [release(7, '--trials 1')]
+  },
   interop('remoting', '', {
     checks: "RocketMQ's Java client; --client all adds 5.3.3 and Go, --group selects scenarios",
     after: 'the protocol',
