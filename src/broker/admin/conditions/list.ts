@@ -17,7 +17,6 @@ import {
 import { clientConditions } from './clientsAtRisk.ts'
 import { clusterConditions } from './cluster.ts'
 import { configurationConditions } from './configuration.ts'
-import { limitReached } from './limits.ts'
 import { memoryConditions } from './memory.ts'
 import {
   failingPreferredLeader,
@@ -26,9 +25,8 @@ import {
   slowDisk,
   slowLinks
 } from './slowMembers.ts'
-import { isFull, storageConditions } from './storage.ts'
+import { isFull, storageConditions, unfinishedConditions } from './storage.ts'
 import { bucketProblem, indexingLeft, uploadLag } from './tieredStorage.ts'
-import { unfinishedConditions } from './unfinished.ts'
 
 /**
  * A state that needs an operator's attention. Each entry in the list below becomes a log line, a
@@ -443,7 +441,6 @@ export const conditions: readonly Condition[] = [
     find: saturatedLeader
   },
   ...memoryConditions,
-  limitReached,
   ...clientConditions,
   ...storageConditions,
   ...unfinishedConditions,

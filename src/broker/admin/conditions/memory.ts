@@ -29,6 +29,15 @@ export const memoryConditions = [
     severity: 'warning',
     says: 'Connections are near their limit',
     find: connectionsWarning
+  },
+  // Shows the limits at which clients get no error too, such as that of popped batches.
+  {
+    code: 'LMQ4049',
+    name: 'limitReached',
+    severity: 'warning',
+    says: 'A shared limit rejects or holds requests',
+    find: ({ limits }: CoreContext) =>
+      limits.all.flatMap(({ problem }) => problem ?? []).join(', ') || null
   }
 ] as const
 

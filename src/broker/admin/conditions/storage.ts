@@ -1,6 +1,7 @@
 import { causeOfFailure, FREE_INODES_MIN } from '../../../raft/index.ts'
 import { HASH_ROUND, type Store } from '../../../store/index.ts'
 import type { ClusterContext } from '../../cluster/context.ts'
+import { DeadLetterKeeper } from '../relocation/index.ts'
 
 /** Returns whether the disk lacks space. The Raft node counts as full in any other shortage too. */
 export function isFull(store: Store): boolean {
@@ -54,5 +55,44 @@ export const storageConditions = [
       // A single member never compares again.
       return members.length > 1 ? differing.join(', ') || null : null
     }
+  }
+] as const
+
+/** The conditions for unfinished work that retention keeps. */
+export const unfinishedConditions = [
+  {
+    code: 'LMQ4090',
+    name: 'backlogHoldsLog',
+    severity: 'warning',
+    says: "A consumer group's backlog has outlived the retention time, or spans half of the disks",
+    ofGroup: true,
+    find: ({ store, term }: ClusterContext) =>
+      term.isActive ? store.retention.backlogs.holding : null
+  },
+  {
+    code: 'LMQ4091',
+    name: 'backlogFillsDisk',
+    severity: 'critical',
+    says: 'The backlog of a protected consumer group fills the disks, so sends will be rejected',
+    ofGroup: true,
+    find: ({ store, term }: ClusterContext) =>
+      term.isActive ? store.retention.backlogs.blocking : null
+  },
+  {
+    code: 'LMQ4093',
+    name: 'backlogAtRisk',
+    severity: 'critical',
+    says: "Full disks will delete a consumer group's backlog",
+    ofGroup: true,
+    find: ({ store, term }: ClusterContext) =>
+      term.isActive ? store.retention.backlogs.atRisk : null
+  },
+  {
+    code: 'LMQ4092',
+    name: 'deadLettersNearLimit',
+    severity: 'warning',
+    says: 'Unresolved dead letters and abandoned transactions have nearly reached their limit',
+    ofGroup: true,
+    find: ({ term }: ClusterContext) => term.find(DeadLetterKeeper)?.warning ?? null
   }
 ] as const

@@ -1,3 +1,4 @@
+import { addToCount, getOrInsert } from '../../../platform/index.ts'
 import { DLQ_PREFIX, OpenMessages, OpenOfGroup, responseTo } from '../../../protocol/index.ts'
 import type { Store } from '../../../store/index.ts'
 import type { Handlers } from '../../core/handler.ts'
@@ -18,17 +19,14 @@ export function openMessages(pops: Pops, index: PendingIndex): Handlers<Delivery
     async GET_OPEN_MESSAGES(request, _caller, broker) {
       const { store } = broker
       const groups = new Map<string, OpenOfGroup>()
-      const of = (name: string): OpenOfGroup => {
-        if (!groups.has(name)) groups.set(name, OpenOfGroup.of({ name }))
-        return groups.get(name)!
-      }
+      const of = (name: string) => getOrInsert(groups, name, () => OpenOfGroup.of({ name }))
       const { readsMax } = request.header
       const { pending, unread, isCut } = await index.scan(broker, PER_SOURCE_MAX, { readsMax })
       const isComplete = unread === 0 && !isCut
       const delayed = new Map<string, number>()
       for (const retry of pending) {
         if (retry.group === '') {
-          delayed.set(retry.origin, (delayed.get(retry.origin) ?? 0) + 1)
+          addToCount(delayed, retry.origin, 1)
           continue
         }
         const open = of(retry.group)

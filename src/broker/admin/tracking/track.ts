@@ -5,6 +5,7 @@ import {
   DEAD_LETTER_REASON,
   dlqTopic,
   FAILURE_STACK,
+  isHoldingTopic,
   isSystemGroup,
   MessageCopy,
   missing,
@@ -20,15 +21,17 @@ import {
   responseTo,
   retryTopic,
   type Sender,
+  type TrackedEvent,
   TrackedMessage
 } from '../../../protocol/index.ts'
+import type { Store } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Handlers } from '../../core/handler.ts'
 import { messageRejection } from '../../features/accounts/auth/index.ts'
+import { markedTimes, recordedFailures } from '../../features/deduplication/traceMarkers.ts'
 import type { DeliveryContext } from '../../features/delivery/context.ts'
 import type { PopService } from '../../features/delivery/index.ts'
 import { type Copy, CopyReader, STAGING_TOPICS } from './copies.ts'
-import { eventsOf } from './events.ts'
 import { stateOf } from './states.ts'
 import { sentBy } from './steps.ts'
 
@@ -113,10 +116,8 @@ async function targetOf(
   const needsOf = (topic: string) => [topicNeed(topic, READ)]
   const { offset = null } = header
   if (offset === null) {
-    const [topic, uniqueKey] = [
-      header.topic ?? missing(header, 'topic'),
-      header.uniqueKey ?? missing(header, 'uniqueKey')
-    ]
+    const topic = header.topic ?? missing(header, 'topic')
+    const uniqueKey = header.uniqueKey ?? missing(header, 'uniqueKey')
     return broker.gate.checkPermissions(sender, needsOf(topic)) ?? { topic, uniqueKey, named: null }
   }
   const bytes = await broker.store.lookups.messageAtOrThrow(offset)
@@ -209,4 +210,34 @@ function entryOf(copy: Copy, group: string): MessageCopy {
     isResent: topic.startsWith(RETRY_PREFIX) && copy.reconsumeTimes === 0 && !isRateLimited,
     isCorrected: propertyOf(BODY_CORRECTED) !== ''
   })
+}
+
+/**
+ * Resolves to the events of a message that only markers record. Adds the failures of retries in
+ * place to the entries that are done.
+ */
+async function eventsOf(
+  store: Store,
+  { topic, uniqueKey }: TrackTarget,
+  copies: readonly Copy[],
+  entries: readonly MessageCopy[]
+): Promise<TrackedEvent[]> {
+  const events: TrackedEvent[] = []
+  const plain = { group: '', retries: 0, reason: '' }
+  for (const storeTimestamp of await markedTimes(store, 'duplicate', topic, uniqueKey))
+    events.push({ ...plain, kind: 'DUPLICATE', storeTimestamp })
+  const pending = copies.filter(copy => isHoldingTopic(copy.topic))
+  const groups = new Map([[topic, ''], ...pending.map(copy => [copy.target, copy.group] as const)])
+  for (const [target, group] of groups) {
+    // The sender may not read the other groups.
+    if (group !== '' && !entries.some(entry => entry.group === group)) continue
+    for (const storeTimestamp of await markedTimes(store, 'cancelled', target, uniqueKey))
+      events.push({ ...plain, kind: 'CANCELLED', group, storeTimestamp })
+  }
+  for (const entry of entries.filter(({ group }) => group !== ''))
+    for (const failure of await recordedFailures(store, entry.group, entry.position)) {
+      events.push({ ...failure, kind: 'FAILED', group: entry.group })
+      if (entry.state === 'PASSED') entry.retries = Math.max(entry.retries, failure.retries)
+    }
+  return events
 }
