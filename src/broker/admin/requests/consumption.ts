@@ -26,11 +26,8 @@ export const consumptionAdminHandlers: Handlers<AdminContext> = {
     const topicList = (request.header.topicList ?? '').split(';').filter(name => name !== '')
     // Includes offsets that this node received but has not proposed yet.
     if (broker.term.isActive) await broker.store.offsets.awaitApplied(group)
-    const topics: TopicSettings[] = []
-    for (const name of topicsToShow(group, topic, topicList, broker)) {
-      const settings = broker.topics.find(name)
-      if (settings !== undefined) topics.push(settings)
-    }
+    const names = topicsToShow(group, topic, topicList, broker)
+    const topics = names.flatMap(name => broker.topics.find(name) ?? [])
     const queues = topics.reduce((sum, { readQueueNums }) => sum + readQueueNums, 0)
     return await broker.largeResponses.run(queues, caller, async yielder => {
       const stats = ConsumeStats.of()
@@ -100,15 +97,8 @@ export const consumptionAdminHandlers: Handlers<AdminContext> = {
   QUERY_SUBSCRIPTION_BY_CONSUMER(request, _caller, broker) {
     const { group, topic = '' } = request.header
     const subscription = broker.consumers.find(group)?.subscriptions.get(topic)
-    return responseTo(
-      request,
-      {},
-      {
-        group,
-        topic,
-        subscriptionData: subscription === undefined ? undefined : subscriptionDataOf(subscription)
-      }
-    )
+    const subscriptionData = subscription && subscriptionDataOf(subscription)
+    return responseTo(request, {}, { group, topic, subscriptionData })
   }
 }
 

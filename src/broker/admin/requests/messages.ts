@@ -13,7 +13,7 @@ import {
   responseTo,
   withStoreHost
 } from '../../../protocol/index.ts'
-import { DeliveryPool, queryByTag } from '../../../store/index.ts'
+import { DeliveryPool, type QueueRef, queryByTag } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Handlers } from '../../core/handler.ts'
 import { withReservation } from '../../core/reserving.ts'
@@ -77,7 +77,7 @@ export const messageAdminHandlers: Handlers<MetadataContext> = {
     const body = QueryConsumeQueueResponseBody.of({
       maxQueueIndex,
       minQueueIndex,
-      queueData: await unitsFrom({ topic, queueId, index, count }, subscription, broker)
+      queueData: await unitsFrom({ topic, queueId }, index, count, subscription, broker)
     })
     if (subscription !== undefined) {
       body.subscriptionData = subscriptionDataOf(subscription)
@@ -172,16 +172,10 @@ function newestThatFit(messages: readonly Buffer[]): readonly Buffer[] {
 const UNITS_MAX = 10_000
 
 /** Returns the group's filter as JSON; `null` if it has none or the expression does not compile. */
-function filterText(group: string, subscription: Subscription): string {
-  const { topic, expression, expressionType, version, filter } = subscription
+function filterText(consumerGroup: string, subscription: Subscription): string {
+  const { topic, expression, expressionType, version: clientVersion, filter } = subscription
   if (filter === null) return 'null'
-  const data = {
-    clientVersion: version,
-    consumerGroup: group,
-    expression,
-    expressionType,
-    topic
-  }
+  const data = { clientVersion, consumerGroup, expression, expressionType, topic }
   return JSON.stringify(data, null, '\t')
 }
 
@@ -195,19 +189,16 @@ function passesByTag(subscription: Subscription | undefined, tagsCode: number): 
 }
 
 async function unitsFrom(
-  from: { topic: string; queueId: number; index: number; count: number },
+  { topic, queueId }: QueueRef,
+  index: number,
+  count: number,
   subscription: Subscription | undefined,
-  broker: MetadataContext
+  { store }: MetadataContext
 ): Promise<ConsumeQueueData[]> {
   const data: ConsumeQueueData[] = []
-  while (data.length < from.count) {
-    const offset = broker.store.queues.advance(from.topic, from.queueId, from.index, data.length)
-    const units = await broker.store.lookups.units(
-      from.topic,
-      from.queueId,
-      offset,
-      from.count - data.length
-    )
+  while (data.length < count) {
+    const offset = store.queues.advance(topic, queueId, index, data.length)
+    const units = await store.lookups.units(topic, queueId, offset, count - data.length)
     if (units.length === 0) break
     for (const unit of units)
       data.push({

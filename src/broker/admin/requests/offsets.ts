@@ -39,17 +39,11 @@ export const offsetAdminHandlers: Handlers<AdminContext> = {
     const { topic: name } = header
     const topic = broker.topics.find(name)
     if (topic === undefined) return noTopic(request, name)
-    const reset: Target = {
-      term,
-      topic,
-      group: header.group,
-      timestamp: header.timestamp,
-      force: header.isForce ?? false
-    }
+    const { group, timestamp } = header
+    const reset: Target = { term, topic, group, timestamp, force: header.isForce ?? false }
     await store.offsets.awaitApplied()
     const stages = broker.consumeHooks.stagesOf(topic)
     if (stages?.reset !== undefined) return await stages.reset(reset, caller)
-    const { group, timestamp } = reset
     const isAtBroker = broker.config.values.useServerSideResetOffset === 'true'
     if (isAtBroker && broker.groups.find(group) === undefined)
       return response(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group ${group} does not exist`)
@@ -124,14 +118,10 @@ export const offsetAdminHandlers: Handlers<AdminContext> = {
         offsets.push({ group, topic: name, queueId, offset })
       if (offsets.length === 0) continue
       for (const { queueId } of offsets) broker.resets.complete(group, name, queueId)
-      await withRecordedMove(term, store, { topic: name, group }, offsets, () =>
-        term
-          .execute(
-            { type: 'setOffsets', offsets: endingBatches(store, offsets) },
-            mandatory(caller)
-          )
-          .then(() => null)
-      )
+      await withRecordedMove(term, store, { topic: name, group }, offsets, () => {
+        const command = { type: 'setOffsets', offsets: endingBatches(store, offsets) } as const
+        return term.execute(command, mandatory(caller)).then(() => null)
+      })
     }
     broker.logger.info('Consumer offsets cloned', { from, group, topic, by: caller.address })
     return success()

@@ -38,28 +38,24 @@ function connectionOf(
 
 export const replicationAdminHandlers: Handlers<MemberContext> = {
   async GET_BROKER_HA_STATUS(request, _caller, { store, config, migration }) {
-    const copy = await migration?.status()
-    if (copy) {
-      const {
-        master: masterAddr,
-        position: maxOffset,
-        end: masterFlushOffset,
-        lastReceivedMs
-      } = copy
-      const times = { lastReadTimestamp: lastReceivedMs, lastWriteTimestamp: lastReceivedMs }
-      const haClientRuntimeInfo = HAClientRuntimeInfo.of({
-        masterAddr,
-        maxOffset,
-        masterFlushOffset,
-        ...times
-      })
+    const asSlave = (fields: Partial<HAClientRuntimeInfo>) => {
+      const haClientRuntimeInfo = HAClientRuntimeInfo.of(fields)
       return responseTo(request, {}, HARuntimeInfo.of({ haClientRuntimeInfo }))
     }
+    const copy = await migration?.status()
+    if (copy)
+      return asSlave({
+        masterAddr: copy.master,
+        maxOffset: copy.position,
+        masterFlushOffset: copy.end,
+        lastReadTimestamp: copy.lastReceivedMs,
+        lastWriteTimestamp: copy.lastReceivedMs
+      })
     const masterAddr = store.raft.status().leaderBrokerAddress ?? undefined
     const replication = await store.raft.replication()
     const { endPosition, leaderPingedMs } = replication
-    if (!replication.leads) {
-      const haClientRuntimeInfo = HAClientRuntimeInfo.of({
+    if (!replication.leads)
+      return asSlave({
         masterAddr,
         maxOffset: endPosition,
         // A ping is read and acknowledged immediately.
@@ -67,8 +63,6 @@ export const replicationAdminHandlers: Handlers<MemberContext> = {
         lastWriteTimestamp: leaderPingedMs,
         transferredByteInSecond: replication.receivedBytesInSecond
       })
-      return responseTo(request, {}, HARuntimeInfo.of({ haClientRuntimeInfo }))
-    }
     const haConnectionInfo = replication.followers.map(follower =>
       connectionOf(follower, endPosition, config.values.haMaxGapNotInSync)
     )

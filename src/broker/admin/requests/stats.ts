@@ -268,17 +268,14 @@ const BUCKET_ENDS_MS = [1, 10, 50, 100, 200, 500, 1_000, 2_000, 3_000, 4_000, 5_
 
 /** Returns `[<=0ms]:12 [0~10ms]:3 … [10s~]:0 ` with all 13 buckets. */
 export function distributionText(buckets: Float64Array): string {
-  let text = ''
-  for (const [i, label] of PUT_LATENCY_BUCKETS.entries()) text += `[${label}]:${buckets[i] ?? 0} `
-  return text
+  return PUT_LATENCY_BUCKETS.map((label, i) => `[${label}]:${buckets[i] ?? 0} `).join('')
 }
 
 /**
  * Returns the latency in ms at `quantile` (0 to 1), interpolated within a bucket; 0 without sends.
  */
 export function latencyAt(quantile: number, buckets: Float64Array, longestMs: number): number {
-  let total = 0
-  for (const count of buckets) total += count
+  const total = buckets.reduce((sum, count) => sum + count, 0)
   if (total === 0) return 0
   const rank = total * quantile
   let before = 0

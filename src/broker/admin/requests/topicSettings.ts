@@ -218,13 +218,8 @@ async function initNewQueueOffsets(
   if (queues <= queueCount(present) && settings.readQueueNums <= present.readQueueNums) return
   // A group whose first commit is still pending is one of the topic's groups too.
   await store.offsets.awaitApplied()
-  await startAtFirstOffsets(
-    term,
-    store,
-    settings,
-    store.tables.groupsOf(topic),
-    present.readQueueNums
-  )
+  const groups = store.tables.groupsOf(topic)
+  await startAtFirstOffsets(term, store, settings, groups, present.readQueueNums)
 }
 
 /** Commits the first offset wherever a group has none. Rejects like `LeaderTerm.execute`. */
@@ -242,14 +237,10 @@ export async function startAtFirstOffsets(
       // A queue that was removed and added again keeps its offsets.
       if (store.tables.consumerOffset(group, topic, queueId) < 0)
         offsets.push({ group, topic, queueId, offset: store.queues.minOffset(topic, queueId) })
-  for (let at = 0; at < offsets.length; at += OFFSETS_PER_COMMAND)
-    await term.execute(
-      {
-        type: 'commitOffsets',
-        offsets: offsets.slice(at, at + OFFSETS_PER_COMMAND)
-      },
-      { topic }
-    )
+  while (offsets.length > 0) {
+    const some = offsets.splice(0, OFFSETS_PER_COMMAND)
+    await term.execute({ type: 'commitOffsets', offsets: some }, { topic })
+  }
 }
 
 function sameTopic(a: TopicSettings, b: TopicSettings): boolean {
