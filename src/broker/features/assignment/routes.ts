@@ -62,11 +62,9 @@ export class SubscribeRoutes {
     if (response === 'unknown') known.queues = null
     else if (response !== null) known.queues = queuesIn(topic, response)
     else known.queues ??= this.#own(topic)
-    const keptMs =
-      response === null
-        ? failureKeptMs
-        : this.#broker.config.values.loadBalancePollNameServerInterval
-    known.staleMs = clock.monotonicMs() + (response === 'unknown' ? failureKeptMs : keptMs)
+    const { loadBalancePollNameServerInterval: keptMs } = this.#broker.config.values
+    const hasFailed = response === null || response === 'unknown'
+    known.staleMs = clock.monotonicMs() + (hasFailed ? failureKeptMs : keptMs)
     known.refreshing = null
   }
 

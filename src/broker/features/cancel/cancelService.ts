@@ -208,12 +208,10 @@ export class CancelService implements Feature<DeliveryContext> {
     const mayEnd = this.#mayEnd(request, caller)
     const { topic, key = null, deduplicationKey = null, isPaged, after = null } = request.header
     const isById = key === null && deduplicationKey === null
-    const cancel = async ({ selections, next }: Page): Promise<RemotingCommand> =>
-      responseTo(
-        request,
-        {},
-        { messages: await this.#cancelAll(topic, selections, mayEnd, isById), next }
-      )
+    const cancel = async ({ selections, next }: Page): Promise<RemotingCommand> => {
+      const messages = await this.#cancelAll(topic, selections, mayEnd, isById)
+      return responseTo(request, {}, { messages, next })
+    }
     if (isPaged !== true)
       return await cancel({ selections: await this.#selections(request), next: '' })
     try {
@@ -343,13 +341,8 @@ export class CancelService implements Feature<DeliveryContext> {
     const { store, term, config } = this.#broker
     const forMs = config.values.cancelReservedTime * MS_PER_HOUR
     if (copies.length === 0 || forMs === 0) return
-    await pinLog(
-      term,
-      store,
-      { topic: copies[0]!.topic },
-      Math.min(...copies.map(copy => copy.physicalOffset)),
-      forMs
-    )
+    const position = Math.min(...copies.map(copy => copy.physicalOffset))
+    await pinLog(term, store, { topic: copies[0]!.topic }, position, forMs)
   }
 
   async #deliverNow(request: RequestOf<'DELIVER_NOW'>, caller: Caller): Promise<RemotingCommand> {

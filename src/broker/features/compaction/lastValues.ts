@@ -99,17 +99,10 @@ export async function* lastCopies(
     if (unread.messages > 0)
       store.losses.report({ ...unread, cause: 'expired', topic, groups: [...unread.groups] })
     const commands = []
-    while (keysToRemove.length > 0)
-      commands.push(
-        term.execute(
-          {
-            type: 'forgetKeys',
-            topic,
-            keysToRemove: keysToRemove.splice(0, EVICTIONS_MAX)
-          },
-          { topic }
-        )
-      )
+    while (keysToRemove.length > 0) {
+      const some = keysToRemove.splice(0, EVICTIONS_MAX)
+      commands.push(term.execute({ type: 'forgetKeys', topic, keysToRemove: some }, { topic }))
+    }
     await Promise.all(commands)
   }
 }

@@ -83,11 +83,9 @@ export class NextMessages {
     const queues = ('newTopicQueues' in header && header.newTopicQueues) || 0
     const requested = { template: SystemTopic.AUTO_CREATE, queues, sysFlag: 0 }
     for (const name of new Set(this.#topics)) {
-      if (queues === 0 && this.#broker.topics.find(name) === undefined) return noTopic(name)
-      const problem = featureProblem(
-        this.#broker.topics.find(name) ?? { topicName: name },
-        'completion'
-      )
+      const known = this.#broker.topics.find(name)
+      if (queues === 0 && known === undefined) return noTopic(name)
+      const problem = featureProblem(known ?? { topicName: name }, 'completion')
       if (problem !== null) return illegal(problem)
       const overQuota = this.#usage && this.#broker.quotas.claim(this.#usage, 'topics', name)
       if (overQuota !== null) return overQuota

@@ -47,10 +47,8 @@ export class StepMarkers {
   record(step: Step, ids: readonly string[], isNameTaken = false): MessageInput {
     const { name, digest, attemptId, message } = step
     const second = isNameTaken ? originName(step) : name + digest
-    const marker = markerRecord(
-      second === name ? name : `${name} ${second}`,
-      this.#broker.storeHost
-    )
+    const names = second === name ? name : `${name} ${second}`
+    const marker = markerRecord(names, this.#broker.storeHost)
     const origin = encodePair(MessageProperty.ORIGIN_MESSAGE_ID, originIdOf(message))
     marker.properties = Buffer.concat([marker.properties, origin])
     marker.bornTimestamp = message.bornTimestamp
@@ -141,9 +139,6 @@ export class StepMarkers {
 }
 
 function originName({ name, digest, topic, message }: Step): string {
-  return markerName(
-    'completed',
-    topic,
-    `${name}${digest} ${message.bornTimestamp} ${originIdOf(message)}`
-  )
+  const key = `${name}${digest} ${message.bornTimestamp} ${originIdOf(message)}`
+  return markerName('completed', topic, key)
 }

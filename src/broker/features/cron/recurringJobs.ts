@@ -134,18 +134,12 @@ export class RecurringJobs implements Feature<ForwardingContext> {
         responseTo(request, {}, this.#list(request, caller)),
       REMOVE_REPEATING_JOB: async (request, caller) => {
         const { topic, key } = request.header
+        const { term, logger } = this.#broker
         // A topic name with a space would address another topic's job.
         const changed =
           !topic.includes(' ') &&
-          (await this.#broker.term
-            .get(Ticker)
-            .remove(jobName(topic, key), clientOf(request, caller)))
-        if (changed)
-          this.#broker.logger.info('Recurring job removed', {
-            topic,
-            name: key,
-            by: caller.address
-          })
+          (await term.get(Ticker).remove(jobName(topic, key), clientOf(request, caller)))
+        if (changed) logger.info('Recurring job removed', { topic, name: key, by: caller.address })
         return responseTo(request, { changed })
       }
     })
@@ -163,18 +157,14 @@ export class RecurringJobs implements Feature<ForwardingContext> {
     const requestedProperties = decodeProperties(Buffer.from(header.properties ?? ''))
     requestedProperties.delete(MessageProperty.UNIQ_KEY)
     const properties = propertiesText(requestedProperties)
-    const priority = requestedProperties.get(MessageProperty.PRIORITY)
+    const priorityText = requestedProperties.get(MessageProperty.PRIORITY)
+    const priority = priorityText === undefined ? null : Number(priorityText)
     const { rejectSends } = this.#broker.admission.state
     if (rejectSends !== null)
       return { code: ResponseCode.SERVICE_NOT_AVAILABLE, remark: rejectSends.reason }
     const rejection =
       keyRejection('name', key) ??
-      topicRejection(
-        topic,
-        topics.find(topic),
-        'recurringJob',
-        priority === undefined ? null : Number(priority)
-      )
+      topicRejection(topic, topics.find(topic), 'recurringJob', priority)
     if (rejection !== null) return rejection
     if (body.length > BODY_BYTES_MAX)
       return illegal(
@@ -207,14 +197,8 @@ export class RecurringJobs implements Feature<ForwardingContext> {
     const admits = (weight: number): boolean => this.#limit.admitsAll(job.owner, weight)
     const epoch = store.tables.topicEpochs.startOf(topic)
     const nextMs = await this.#broker.term.get(Ticker).put({ ...job, epoch }, sender, admits)
-    return (
-      nextMs ??
-      illegal(
-        this.#limit.reason(
-          `${job.owner} has too many recurring jobs: remove some, or raise maxRepeatingJobs`
-        )
-      )
-    )
+    const tooMany = `${job.owner} has too many recurring jobs: remove some, or raise maxRepeatingJobs`
+    return nextMs ?? illegal(this.#limit.reason(tooMany))
   }
 
   #list(request: RequestOf<'LIST_REPEATING_JOBS'>, caller: Caller): RepeatingJobList {

@@ -72,10 +72,8 @@ export async function lastSent(
   let newest: Buffer | null = null
   for (const each of [name, relocatedName(name)]) {
     const marker = await findMarker(store, each, sinceMs)
-    if (
-      marker !== null &&
-      (newest === null || getPhysicalOffset(marker, 0) > getPhysicalOffset(newest, 0))
-    )
+    if (marker === null) continue
+    if (newest === null || getPhysicalOffset(marker, 0) > getPhysicalOffset(newest, 0))
       newest = marker
   }
   const sent = newest === null ? null : await sendOfMarker(store, newest)

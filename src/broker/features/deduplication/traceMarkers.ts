@@ -27,10 +27,8 @@ export function recordDuplicate(
   topic: string,
   id: string
 ): void {
-  void term.tryAppend([markerRecord(markerName('duplicate', topic, id), storeHost)], {
-    payer,
-    commands: []
-  })
+  const marker = markerRecord(markerName('duplicate', topic, id), storeHost)
+  void term.tryAppend([marker], { payer, commands: [] })
 }
 
 /** Records the same failure of the messages at these log positions. */

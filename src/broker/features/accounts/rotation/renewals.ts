@@ -48,12 +48,8 @@ async function expire(broker: SecurityContext, seenAt: Map<string, number>): Pro
     const { members, selfId, lastIndex } = store.raft.status()
     const index = seenAt.get(retiredMs) ?? lastIndex
     seenAt.set(retiredMs, index)
-    if (
-      members.some(
-        ({ id, active, matchIndex }) => id !== selfId && !(active && matchIndex >= index)
-      )
-    )
-      continue
+    const others = members.filter(({ id }) => id !== selfId)
+    if (!others.every(({ active, matchIndex }) => active && matchIndex >= index)) continue
     await secrets.put(term, 'retiredMemberKeys', retiredMs, null)
     seenAt.delete(retiredMs)
   }

@@ -73,7 +73,12 @@ export class Buckets {
         }
       }
       if (kinds.length > 0) this.#digests.fill(null)
-      return await this.#allDigests()
+      const digests: string[] = []
+      for (const [bucket, ids] of this.#ids.entries()) {
+        if (typeof this.#digests[bucket] !== 'string') await this.#yielder.step(ids.size)
+        digests.push(this.digest(bucket))
+      }
+      return digests
     })
   }
 
@@ -99,15 +104,6 @@ export class Buckets {
   textOf({ kind, key, version, origin, value }: MetadataRecord): string {
     const compared = value && (this.#metadata.kinds.get(kind)?.comparable?.(value) ?? value)
     return JSON.stringify([kind, key, version, origin, compared])
-  }
-
-  async #allDigests(): Promise<string[]> {
-    const digests: string[] = []
-    for (const [bucket, ids] of this.#ids.entries()) {
-      if (typeof this.#digests[bucket] !== 'string') await this.#yielder.step(ids.size)
-      digests.push(this.digest(bucket))
-    }
-    return digests
   }
 
   #set(kind: string, key: string, exists: boolean): void {

@@ -66,33 +66,21 @@ async function adopt(
     present?.writeQueueNums === offered.writeQueueNums && present.successor === undefined
   if (!wasOpen && !isPrepared) {
     const readQueueNums = Math.max(offered.readQueueNums, present?.readQueueNums ?? 0)
-    await putTopic(
-      term,
-      { ...offered, readQueueNums, perm: offered.perm & ~TopicPerm.write },
-      caller,
-      broker
-    )
+    const perm = offered.perm & ~TopicPerm.write
+    await putTopic(term, { ...offered, readQueueNums, perm }, caller, broker)
   }
-  if (isCompacted(offered.attributes) && topics.find(name)!.keepsTombstones !== true)
-    await term.execute(
-      {
-        type: 'putTopic',
-        topic: { ...topics.find(name)!, keepsTombstones: true }
-      },
-      CLUSTER
-    )
+  if (isCompacted(offered.attributes) && topics.find(name)!.keepsTombstones !== true) {
+    const topic: TopicSettings = { ...topics.find(name)!, keepsTombstones: true }
+    await term.execute({ type: 'putTopic', topic }, CLUSTER)
+  }
   await startAtFirstOffsets(term, store, topics.find(name)!, groups)
   const settings = topics.find(name)!
   if (opens === true) {
     const perm = wasOpen ? settings.perm : offered.perm
     const count = wasOpen && replaces === undefined ? parseRepeats(settings.repeats).count : repeats
     const text = replaces === undefined ? String(count) : `${count} ${replaces}`
-    await putTopic(
-      term,
-      { ...settings, perm, repeats: text === '1' ? undefined : text },
-      caller,
-      broker
-    )
+    const opened = { ...settings, perm, repeats: text === '1' ? undefined : text }
+    await putTopic(term, opened, caller, broker)
   }
   if (topics.find(name) !== present) await registration.topicsChanged([name])
   return responseTo(request, { position: store.lookups.endPosition })

@@ -95,9 +95,8 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
     for (const plan of plans) {
       const { topicName } = plan.topic
       add(topicName, plan.obstacle === null ? 'move' : 'refuse', plan.obstacle ?? `to ${plan.to}`)
-      for (const { group, messages: count } of plan.isOrdered
-        ? await backlogsOf(broker, plan)
-        : []) {
+      if (!plan.isOrdered) continue
+      for (const { group, messages: count } of await backlogsOf(broker, plan)) {
         const [kind, subject] =
           group === ''
             ? ['unread lite messages', topicName]
@@ -142,16 +141,10 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
   ): Promise<number> {
     const name = topic.topicName
     const config = { ...topicConfigOf(topic), perm: topic.successor?.perm ?? topic.perm }
-    const command = requestOf(
-      RequestCode.ADOPT_TOPIC,
-      { topic: name, ...fields },
-      {
-        config,
-        groups: groups.filter(
-          group => this.#broker.modes.forGroup(name, group).subQueues === undefined
-        )
-      }
-    )
+    const { modes } = this.#broker
+    const withOffsets = groups.filter(group => modes.forGroup(name, group).subQueues === undefined)
+    const body = { config, groups: withOffsets }
+    const command = requestOf(RequestCode.ADOPT_TOPIC, { topic: name, ...fields }, body)
     return responseHeader(RequestCode.ADOPT_TOPIC, await drain.request(to, command)).position
   }
 
