@@ -1,7 +1,6 @@
 import { type CompileContext, compileEqual, compileOperand, compileOrder } from './comparisons.ts'
 import { Outcome, outcomeOf, type Test } from './outcome.ts'
 import { type PropertyLookup, startsWith } from './propertyLookup.ts'
-import { Searcher } from './searcher.ts'
 import type { ConditionNode, Node } from './syntax.ts'
 import { FAILED } from './values.ts'
 
@@ -133,12 +132,31 @@ function compileText(node: ConditionNode & { kind: 'text' }, scan: PropertyLooku
 type Finder = (bytes: Uint8Array, start: number, end: number) => boolean
 
 function finder(operator: 'CONTAINS' | 'STARTSWITH' | 'ENDSWITH', search: Uint8Array): Finder {
-  if (operator === 'CONTAINS') {
-    const searcher = new Searcher(search)
-    return (bytes, start, end) => searcher.isIn(bytes, start, end)
-  }
+  if (operator === 'CONTAINS') return substringFinder(search)
   if (operator === 'STARTSWITH')
     return (bytes, start, end) => end - start >= search.length && startsWith(bytes, start, search)
   return (bytes, start, end) =>
     end - start >= search.length && startsWith(bytes, end - search.length, search)
+}
+
+/**
+ * Finds a substring with the Knuth-Morris-Pratt algorithm, in linear time for any input. `pattern`
+ * must contain at least one byte.
+ */
+export function substringFinder(pattern: Uint8Array): Finder {
+  /** The failure function: for each matched length, the next shorter one that may continue. */
+  const shorter = new Uint32Array(pattern.length)
+  for (let i = 1, length = 0; i < pattern.length; i++) {
+    while (length > 0 && pattern[i] !== pattern[length]) length = shorter[length - 1]!
+    if (pattern[i] === pattern[length]) length += 1
+    shorter[i] = length
+  }
+  return (bytes, start, end) => {
+    for (let at = start, length = 0; at < end; at++) {
+      while (length > 0 && bytes[at] !== pattern[length]) length = shorter[length - 1]!
+      if (bytes[at] === pattern[length]) length += 1
+      if (length === pattern.length) return true
+    }
+    return false
+  }
 }

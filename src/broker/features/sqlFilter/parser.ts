@@ -82,11 +82,8 @@ export function parseExpression(text: string): ConditionNode {
   try {
     return new Parser(text).parse()
   } catch (error) {
-    if (error instanceof TokenError)
-      throw new FilterSyntaxError(`${JAVA_PACKAGE}.TokenMgrError: ${error.message}`, {
-        cause: error
-      })
-    throw error
+    if (!(error instanceof TokenError)) throw error
+    throw new FilterSyntaxError(`${JAVA_PACKAGE}.TokenMgrError: ${error.message}`, { cause: error })
   }
 }
 
@@ -294,34 +291,24 @@ class Parser {
       }
       case Kind.name:
         return { kind: 'property', name: token.text, depth: 1 }
+      case Kind.decimal:
+        return decimal(token.text)
+      case Kind.float:
+        return float(token.text)
+      case Kind.string:
+        return { kind: 'string', value: stringValue(token), depth: 1 }
+      case Kind.null:
+        return { kind: 'boolean', value: null, depth: 1 }
       default:
-        return literal(token)
+        return { kind: 'boolean', value: token.kind === Kind.true, depth: 1 }
     }
   }
 }
 
 function parentDepth(...nodes: readonly Node[]): number {
-  let depth = 0
-  for (const node of nodes) depth = Math.max(depth, node.depth)
+  const depth = nodes.reduce((max, node) => Math.max(max, node.depth), 0)
   if (depth >= DEPTH_MAX) throw tooDeep()
   return depth + 1
-}
-
-function literal(token: Token): Node {
-  switch (token.kind) {
-    case Kind.decimal:
-      return decimal(token.text)
-    case Kind.float:
-      return float(token.text)
-    case Kind.string:
-      return { kind: 'string', value: stringValue(token), depth: 1 }
-    case Kind.true:
-      return { kind: 'boolean', value: true, depth: 1 }
-    case Kind.false:
-      return { kind: 'boolean', value: false, depth: 1 }
-    default:
-      return { kind: 'boolean', value: null, depth: 1 }
-  }
 }
 
 function decimal(text: string): NumberNode {

@@ -9,7 +9,8 @@ import {
 } from '../../../../src/broker/features/sqlFilter/comparisons.ts'
 import {
   compileCondition,
-  compileContext
+  compileContext,
+  substringFinder
 } from '../../../../src/broker/features/sqlFilter/compile.ts'
 import {
   FilterCache,
@@ -23,7 +24,6 @@ import {
   TERMS_MAX
 } from '../../../../src/broker/features/sqlFilter/parser.ts'
 import { PropertyLookup } from '../../../../src/broker/features/sqlFilter/propertyLookup.ts'
-import { Searcher } from '../../../../src/broker/features/sqlFilter/searcher.ts'
 import type { Node, OrderOperator } from '../../../../src/broker/features/sqlFilter/syntax.ts'
 import {
   parseDouble,
@@ -461,13 +461,13 @@ t.test('the search finds what Java finds, and takes linear time', async t => {
   for (let i = 0; i < 2_000; i++) {
     const expected = word(1 + random.below(5))
     const text = word(random.below(20))
-    const found = new Searcher(Buffer.from(expected)).isIn(Buffer.from(text), 0, text.length)
+    const found = substringFinder(Buffer.from(expected))(Buffer.from(text), 0, text.length)
     if (found !== text.includes(expected)) t.fail(`${expected} in ${text}`)
   }
   // Quadratic time would be many minutes, beyond the limit of this file.
   const text = Buffer.from('a'.repeat(400_000))
-  const hard = new Searcher(Buffer.from(`${'a'.repeat(200_000)}b`))
-  t.equal(hard.isIn(text, 0, text.length), false)
+  const hard = substringFinder(Buffer.from(`${'a'.repeat(200_000)}b`))
+  t.equal(hard(text, 0, text.length), false)
 })
 
 const operators: readonly OrderOperator[] = ['<', '<=', '>', '>=']
