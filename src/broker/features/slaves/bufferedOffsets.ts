@@ -1,6 +1,6 @@
 import { Mutex, reasonOf, type Timer } from '../../../platform/index.ts'
 import { RequestCode, ResponseCode, requestOf } from '../../../protocol/index.ts'
-import type { ConsumerOffset } from '../../../store/index.ts'
+import { type ConsumerOffset, popQueueName } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 
 type Needs = Pick<CoreContext, 'platform' | 'logger' | 'config' | 'store' | 'members'>
@@ -26,12 +26,7 @@ export class BufferedOffsets {
   readonly #writes = new Mutex()
   #isFlushing: boolean = false
 
-  /** Returns null for a member of a group defined by dLegerPeers, which has no master to lose. */
-  static of(broker: Needs): BufferedOffsets | null {
-    return broker.config.settings.part === 'member' ? null : new BufferedOffsets(broker)
-  }
-
-  private constructor(broker: Needs) {
+  constructor(broker: Needs) {
     this.#broker = broker
     this.#path = `${broker.config.settings.rootDirectory}/slaveOffsets.json`
   }
@@ -48,7 +43,7 @@ export class BufferedOffsets {
     if (!(await disk.exists(this.#path))) return
     try {
       const kept = JSON.parse((await disk.readFile(this.#path)).toString()) as ConsumerOffset[]
-      for (const offset of kept) this.#offsets.set(keyOf(offset), offset)
+      for (const offset of kept) this.#offsets.set(popQueueName(offset), offset)
     } catch (error) {
       this.#broker.logger.error(
         'LMQ3025: Offsets that were committed without the master are lost',
@@ -62,7 +57,7 @@ export class BufferedOffsets {
 
   /** Returns the group's progress in a queue, -1 if there is none. */
   find(group: string, topic: string, queueId: number): number {
-    const kept = this.#offsets.get(keyOf({ group, topic, queueId }))
+    const kept = this.#offsets.get(popQueueName({ group, topic, queueId }))
     return kept?.offset ?? this.#broker.store.tables.consumerOffset(group, topic, queueId)
   }
 
@@ -70,7 +65,7 @@ export class BufferedOffsets {
   put(offset: ConsumerOffset, allowsRewind: boolean): boolean {
     const before = this.find(offset.group, offset.topic, offset.queueId)
     if (offset.offset === before || (offset.offset < before && !allowsRewind)) return true
-    const key = keyOf(offset)
+    const key = popQueueName(offset)
     if (this.#offsets.size >= QUEUES_MAX && !this.#offsets.has(key)) return false
     this.#offsets.set(key, offset)
     this.#timer ??= this.#broker.platform.clock.after(WRITE_MS, () => void this.write())
@@ -143,8 +138,4 @@ export class BufferedOffsets {
     if (this.#broker.store.tables.consumerOffset(group, topic, queueId) > offset.offset) return
     throw new Error(`${master} responded with code ${code}: ${remark ?? ''}`)
   }
-}
-
-function keyOf({ group, topic, queueId }: Omit<ConsumerOffset, 'offset'>): string {
-  return `${topic}@${group}@${queueId}`
 }

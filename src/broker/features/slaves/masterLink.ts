@@ -127,8 +127,7 @@ export class MasterLink {
 
   #hasMoved({ members, selfId }: RaftStatus): boolean {
     const own = members.findLast(({ id }) => id === selfId)
-    const { port } = this.#self
-    return own !== undefined && port > 0 && own.raftAddress !== this.#raftAddress
+    return own !== undefined && this.#self.port > 0 && own.raftAddress !== this.#raftAddress
   }
 
   get #self() {
@@ -144,12 +143,10 @@ export class MasterLink {
   async #reportAddress({ selfId, leaderId, leaderBrokerAddress }: RaftStatus): Promise<void> {
     const { raft } = this.#broker.store
     const raftAddress = this.#raftAddress
-    if (leaderId === selfId) {
+    if (leaderId === selfId)
       await raft.changeMembership({ op: 'update', id: selfId, raftAddress, priority: null })
-      return
-    }
-    if (leaderBrokerAddress === null) return
-    await this.#change(leaderBrokerAddress, { op: 'update', id: selfId, raftAddr: raftAddress })
+    else if (leaderBrokerAddress !== null)
+      await this.#change(leaderBrokerAddress, { op: 'update', id: selfId, raftAddr: raftAddress })
   }
 
   /**

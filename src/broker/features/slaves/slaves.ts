@@ -1,7 +1,7 @@
 import type { AdmissionRule } from '../../core/admission.ts'
 import type { Feature } from '../../core/feature.ts'
 import { type Handler, handlersOf } from '../../core/handler.ts'
-import { ActingLocks } from './actingLocks.ts'
+import { actingLocks } from './actingLocks.ts'
 import { BufferedOffsets } from './bufferedOffsets.ts'
 import { MasterLink, type SlaveContext } from './masterLink.ts'
 
@@ -27,14 +27,14 @@ export class Slaves implements Feature {
   ]
   readonly link: MasterLink
   readonly #broker: SlaveContext
-  /** null if dLegerPeers makes this broker a member of a group. */
+  /** null if dLegerPeers makes this broker a member of a group, which has no master to lose. */
   readonly #offsets: BufferedOffsets | null
   readonly #actingHandlers: readonly Handler[]
 
   constructor(broker: SlaveContext) {
     this.#broker = broker
-    this.#offsets = BufferedOffsets.of(broker)
-    this.#actingHandlers = handlersOf(new ActingLocks(broker.store).handlers, broker)
+    this.#offsets = broker.config.settings.part === 'member' ? null : new BufferedOffsets(broker)
+    this.#actingHandlers = handlersOf(actingLocks(broker.store), broker)
     this.link = new MasterLink(broker, () => void this.#offsets?.flushToMaster())
   }
 

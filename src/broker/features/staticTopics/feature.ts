@@ -4,7 +4,7 @@ import type { SendFeature } from '../../produce/stages.ts'
 import type { SendValidator } from '../../produce/validation/index.ts'
 import { isLogical } from './mapping.ts'
 import { handleLogically, type OffsetRequest } from './offsets.ts'
-import { StaticPulls } from './pulls.ts'
+import { pullStatic } from './pulls.ts'
 import { resetStatic } from './reset.ts'
 import { StaticSends } from './sends.ts'
 import { updateStaticTopic } from './update.ts'
@@ -14,7 +14,6 @@ export function staticTopics(
   broker: AdminContext,
   validator: SendValidator
 ): SendFeature<AdminContext> {
-  const pulls = new StaticPulls(broker)
   return {
     name: 'staticTopics',
     handlers: () => updateStaticTopic,
@@ -22,7 +21,8 @@ export function staticTopics(
     pullStage(topic) {
       if (!isStatic(topic)) return null
       return {
-        pull: (request, header, caller, read) => pulls.take(topic, request, header, caller, read),
+        pull: (request, header, caller, read) =>
+          pullStatic(broker, topic, request, header, caller, read),
         offset: (request, caller, handle) =>
           isLogical(topic, request)
             ? handleLogically(handle, topic, request as OffsetRequest, caller, broker)

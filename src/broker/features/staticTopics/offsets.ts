@@ -42,9 +42,7 @@ interface LogicalRequest<Request = RemotingCommand> {
 }
 
 /** Handles a request about a logical queue; resolves to null for no response. */
-type LogicalHandler<Request = RemotingCommand> = (
-  request: LogicalRequest<Request>
-) => Promise<RemotingCommand | null>
+type LogicalHandler = (request: LogicalRequest) => Promise<RemotingCommand | null>
 
 /** Handles a request for an offset of a logical queue. `handle` knows physical queues only. */
 export async function handleLogically(
@@ -160,10 +158,9 @@ async function queryConsumerOffset(logical: LogicalRequest<RequestOf<'QUERY_CONS
 async function updateConsumerOffset(logical: LogicalRequest<RequestOf<'UPDATE_CONSUMER_OFFSET'>>) {
   const { request, caller, broker, topic, segments, query } = logical
   const { term } = broker
-  const { commitOffset: offset } = request.header
+  const { commitOffset: offset, consumerGroup: group } = request.header
   const segment = segmentAt(segments, offset)!
   const last = segments.at(-1)!
-  const { consumerGroup: group } = request.header
   const queue = { group, topic: topic.topicName, queueId: last.queueId }
   const known = broker.offsets.known(group, queue.topic, queue.queueId)
   if (segment === last) {
