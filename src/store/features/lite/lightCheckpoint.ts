@@ -24,7 +24,7 @@ export class LightCheckpoint {
   readonly #records: LightMemory
   readonly #encoder = new LightEncoder()
   readonly #journal = new LightJournal()
-  #changed: LightQueue[] = []
+  readonly #changed: LightQueue[] = []
   /** The next record in the round robin that rewrites the queues in the journal. */
   #rewriteCursor = 0
   /** End of this round. Later queues are in later records of the journal. */
@@ -33,11 +33,11 @@ export class LightCheckpoint {
   #rewrittenUntil = 0
   /** Number of messages until the next queue is rewritten. */
   #messagesUntilRewrite = 1
-  #rewritten: KeyValueChange[] = []
+  readonly #rewritten: KeyValueChange[] = []
   /** Keys of queues and blocks to delete. */
-  #deletedKeys: Buffer[] = []
+  readonly #deletedKeys: Buffer[] = []
   /** Queues whose units up to `until` are in blocks that are being written. */
-  #spilled: { queue: LightQueue; until: number }[] = []
+  readonly #spilled: { queue: LightQueue; until: number }[] = []
   /** Records of the queues by their numbers, while they are loaded. */
   #loading: number[] = []
 
@@ -104,14 +104,9 @@ export class LightCheckpoint {
 
   /** Adds records of all changes since the last call. */
   capture(into: KeyValueChange[]): void {
-    const changed = this.#changed
-    const deletedKeys = this.#deletedKeys
-    for (const record of this.#rewritten) into.push(record)
-    this.#rewritten = []
-    this.#changed = []
-    this.#deletedKeys = []
-    for (const key of deletedKeys) into.push({ key, value: null })
-    for (const queue of changed) {
+    for (const record of this.#rewritten.splice(0)) into.push(record)
+    for (const key of this.#deletedKeys.splice(0)) into.push({ key, value: null })
+    for (const queue of this.#changed.splice(0)) {
       if (queue.isRemoved) continue
       queue.saved = queue.isEmpty ? Saved.nowhere : Saved.inRecord
       const value = queue.isEmpty
@@ -140,9 +135,7 @@ export class LightCheckpoint {
 
   /** Called when the captured records are written. */
   flushed(): void {
-    const spilled = this.#spilled
-    this.#spilled = []
-    for (const { queue, until } of spilled)
+    for (const { queue, until } of this.#spilled.splice(0))
       while (queue.first !== NO_UNIT && queue.memoryFrom < until) queue.dropFirstUnit()
   }
 

@@ -5,7 +5,7 @@
  * of the replicated tables: it is derived from the log up to the same entry, and stored in full in
  * the state database and in snapshots.
  */
-import { BoundedMap } from '../../../platform/index.ts'
+import { BoundedMap, getOrInsert } from '../../../platform/index.ts'
 import { isLightQueueAt, lightQueueOf } from '../../../protocol/index.ts'
 import type { KeyValueStore } from '../../database/keyValueStore.ts'
 import { GapTable } from '../../epochs/offsetGaps.ts'
@@ -367,12 +367,9 @@ export class LightTable extends LightQueues implements LightView {
   }
 
   readonly #subscriber = (group: string, id: string): LightClient => {
-    const key = clientKey(group, id)
-    let client = this.#clients.get(key)
-    if (client === undefined) {
-      client = this.#newClient(group, id)
-      this.#clients.set(key, client)
-    }
+    const client = getOrInsert(this.#clients, clientKey(group, id), () =>
+      this.#newClient(group, id)
+    )
     this.subscriptionUsage.add(group)
     return client
   }

@@ -200,13 +200,8 @@ export class PopCheckpoint implements PopCheckpointRef {
       offsets: this.offsets(),
       ...(this.failures === 1 ? {} : { failures: this.failures }),
       ...((destination ?? failure) === undefined ? {} : { destination, failure }),
-      ...this.#unackedCopies()
+      ...(this.#copies && { copies: [...this.#copies].filter(([offset]) => this.has(offset)) })
     }
-  }
-
-  #unackedCopies(): { copies?: readonly [number, number][] } {
-    if (this.#copies === null) return {}
-    return { copies: [...this.#copies].filter(([offset]) => this.has(offset)) }
   }
 
   #offsetAt(i: number): number {
@@ -497,7 +492,8 @@ export class PopTable implements PopView {
     const offsets = [...new Set([...record.offsets, ...before.remainingOffsets()])]
       .slice(0, POP_MESSAGES_MAX)
       .sort((a, b) => a - b)
-    const kept = new Set([...unackedOffsetsOf(record), ...before.remainingOffsets()])
+    const unacked = record.offsets.filter((_, i) => (record.left & (1 << i)) !== 0)
+    const kept = new Set([...unacked, ...before.remainingOffsets()])
     let left = 0
     for (let i = 0; i < offsets.length; i++) if (kept.has(offsets[i]!)) left |= 1 << i
     const invisibleMs = Math.max(record.invisibleMs, before.invisibleMs)
@@ -529,8 +525,4 @@ export class PopTable implements PopView {
     if (checkpoint.written) this.#dirty.add(checkpoint)
     else this.#dirty.delete(checkpoint)
   }
-}
-
-function unackedOffsetsOf({ offsets, left }: PopCheckpointRecord): number[] {
-  return offsets.filter((_, i) => (left & (1 << i)) !== 0)
 }

@@ -190,22 +190,14 @@ export function encodePoppedBatch(take: PoppedBatch): Buffer {
 
 export function decodePoppedBatch(bytes: Buffer): PoppedBatch {
   const reader = new PopReader(bytes)
-  const name = reader.name()
-  const invisibleMs = reader.i64()
-  const expectedOffset = reader.i64()
-  const nextOffset = reader.i64()
-  const position = reader.i64()
-  const offsets = reader.offsets()
-  const attempt = reader.more ? reader.u32() : undefined
-  const gateway = reader.more ? reader.u32() : undefined
-  return Object.assign(name, {
-    invisibleMs,
-    expectedOffset,
-    nextOffset,
-    position,
-    offsets,
-    attempt,
-    gateway
+  return Object.assign(reader.name(), {
+    invisibleMs: reader.i64(),
+    expectedOffset: reader.i64(),
+    nextOffset: reader.i64(),
+    position: reader.i64(),
+    offsets: reader.offsets(),
+    attempt: reader.more ? reader.u32() : undefined,
+    gateway: reader.more ? reader.u32() : undefined
   })
 }
 
