@@ -45,7 +45,7 @@ export class LiteService implements LightUse {
 
   handlers(): Handlers<DeliveryContext> {
     return {
-      ...this.#subscriptions.handler,
+      LITE_SUBSCRIPTION_CTL: (request, caller) => this.#subscriptions.handle(request, caller),
       ...ackLiteMessages(this.mode),
       ...liteInfoHandlers(() => this.#subscribers)
     }

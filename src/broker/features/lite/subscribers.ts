@@ -185,7 +185,8 @@ export class Subscribers {
 
   of(group: string, clientId: string): Subscriber {
     const parent = this.#parentOfWildcard(group)
-    const known = parent === null ? this.#clientsOf(group) : this.#wildcards
+    const known =
+      parent === null ? getOrInsert(this.#byClient, group, () => new Map()) : this.#wildcards
     const key = parent === null ? clientId : group
     let subscriber = known.get(key)
     if (subscriber === undefined) {
@@ -193,7 +194,7 @@ export class Subscribers {
       subscriber = new Subscriber(
         group,
         parent === null
-          ? () => (tables.light.client(group, clientId)?.queues ?? NOTHING)[Symbol.iterator]()
+          ? () => (tables.light.client(group, clientId)?.queues ?? [])[Symbol.iterator]()
           : () => queuesOf(this.#store, parent)
       )
       known.set(key, subscriber)
@@ -203,10 +204,6 @@ export class Subscribers {
 
   find(group: string, clientId: string): Subscriber | undefined {
     return this.#wildcards.get(group) ?? this.#byClient.get(group)?.get(clientId)
-  }
-
-  #clientsOf(group: string): Map<string, Subscriber> {
-    return getOrInsert(this.#byClient, group, () => new Map())
   }
 
   /** Returns the clients of a group that this leader knows; '' for those of a wildcard group. */
@@ -312,8 +309,6 @@ export class Subscribers {
     for (const blocked of this.#blocked.values()) this.#due.add(this.#unblockAtMs(blocked), blocked)
   }
 }
-
-const NOTHING: readonly LightQueue[] = []
 
 /** Returns whether the lite topic has messages that were not delivered to the group. */
 export function hasMore(store: Store, queue: LightQueue, group: string): boolean {

@@ -14,7 +14,7 @@ import {
 } from '../../../protocol/index.ts'
 import { LIGHT_BYTES, type TakenOver } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
-import type { Caller, Handlers } from '../../core/handler.ts'
+import type { Caller } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import type { DeliveryContext } from '../delivery/context.ts'
@@ -59,13 +59,7 @@ export class LiteSubscriptions {
    * is committed. Clients resend their whole subscription every 30 s, which writes nothing to the
    * log.
    */
-  get handler(): Handlers<DeliveryContext> {
-    return {
-      LITE_SUBSCRIPTION_CTL: (request, caller) => this.#change(request, caller)
-    }
-  }
-
-  async #change(
+  async handle(
     request: RequestOf<'LITE_SUBSCRIPTION_CTL'>,
     caller: Caller
   ): Promise<RemotingCommand> {

@@ -36,11 +36,8 @@ export class PopReplayer {
     this.#inFlight = inFlight
     const { platform, store } = broker
     this.#untilMs = platform.clock.monotonicMs() + REPLAY_WINDOW_MS
-    for (const checkpoint of store.tables.pops.all()) {
-      const { attempt } = checkpoint
-      if (attempt === undefined) continue
-      pushTo(this.#attempts, attempt, checkpoint)
-    }
+    for (const checkpoint of store.tables.pops.all())
+      if (checkpoint.attempt !== undefined) pushTo(this.#attempts, checkpoint.attempt, checkpoint)
   }
 
   /**

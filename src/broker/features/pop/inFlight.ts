@@ -125,14 +125,10 @@ export class InFlight {
     const named = pops.find(ack)
     if (named && !this.#reviving.has(named) && ack.offsets.every(each => named.has(each)))
       return ack.offsets.length > 0 ? [ack] : []
-    const batches = ack.offsets.map(offset =>
-      named?.has(offset) === true ? named : pops.findByHandle(ack, offset)
-    )
     const byBatch = new Map<PopCheckpoint, number[]>()
-    for (const [i, offset] of ack.offsets.entries()) {
-      const batch = batches[i]
-      if (batch === undefined || this.#reviving.has(batch)) continue
-      pushTo(byBatch, batch, offset)
+    for (const offset of ack.offsets) {
+      const batch = named?.has(offset) === true ? named : pops.findByHandle(ack, offset)
+      if (batch !== undefined && !this.#reviving.has(batch)) pushTo(byBatch, batch, offset)
     }
     return Array.from(byBatch, ([{ group, topic, queueId, startOffset, popTime }, offsets]) => ({
       group,

@@ -44,15 +44,6 @@ export function metered(handler: Handler, broker: QuotaContext): Handler {
   }
 }
 
-/** Returns whether a server has made the request for the account. */
-function isForUser(
-  request: RemotingCommand,
-  { name }: AccountUsage,
-  broker: QuotaContext
-): boolean {
-  return broker.gate.signerOf(request) !== name
-}
-
 /** Returns whether a rule is for consuming, rather than for read-only inspection. */
 function isSub(actions: readonly string[]): boolean {
   return actions.includes('Sub') && !actions.includes('Get')
@@ -116,7 +107,8 @@ function keepsLease(request: RemotingCommand, usage: AccountUsage, broker: Quota
   return (
     (fieldText(request, 'keepHandle') === 'true' || fieldText(request, 'gateway') !== undefined) &&
     storedBytes < LEASE_QUOTA_FACTOR * usage.limits.storedBytes &&
-    isForUser(request, usage, broker)
+    // A server has made the request for the account.
+    broker.gate.signerOf(request) !== usage.name
   )
 }
 

@@ -139,7 +139,7 @@ class Reply {
     const clientId = this.requester
     if (clientId === undefined)
       return `reply message properties[${MessageProperty.REPLY_TO_CLIENT}] is null`
-    const fields = this.#pushFields(queueId, this.#properties)
+    const fields = this.#pushFields(queueId)
     switch (await pushReply(this.#broker, clientId, { fields, body: this.#body })) {
       case 'pushed':
         return null
@@ -150,14 +150,11 @@ class Reply {
     }
   }
 
-  #pushFields(
-    queueId: number,
-    properties: Map<string, string>
-  ): FieldTexts<'PUSH_REPLY_MESSAGE_TO_CLIENT'> {
+  #pushFields(queueId: number): FieldTexts<'PUSH_REPLY_MESSAGE_TO_CLIENT'> {
     const header = this.#header
     const { config, platform, address } = this.#broker
     const nowText = String(platform.clock.wallMs())
-    properties.set(MessageProperty.PUSH_REPLY_TIME, nowText)
+    this.#properties.set(MessageProperty.PUSH_REPLY_TIME, nowText)
     const port = Number(address.slice(address.lastIndexOf(':') + 1))
     return {
       producerGroup: header.producerGroup,
@@ -168,7 +165,7 @@ class Reply {
       sysFlag: String(header.sysFlag),
       bornTimestamp: String(header.bornTimestamp),
       flag: String(header.flag),
-      properties: propertiesText(properties),
+      properties: propertiesText(this.#properties),
       reconsumeTimes: String(header.reconsumeTimes),
       unitMode: String(header.unitMode),
       bornHost: this.#caller.address,

@@ -21,7 +21,6 @@ import {
 import type { MessageInput, TopicSettings } from '../../../store/index.ts'
 import { EarlierDeadLetters } from '../../core/earlierDeadLetters.ts'
 import type { Handlers } from '../../core/handler.ts'
-import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { quotaResponse } from '../../core/metering.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import { newTopic } from '../../metadata/topics/index.ts'
@@ -85,7 +84,12 @@ async function storeCopy(copy: Copy, broker: DeliveryContext): Promise<void> {
   const { topicName } = topic
   const queueId = lightQueue === undefined ? await originalQueueOf(copy, broker) : 0
   const [retry] = retryTopicsOfPop(topicName, group, broker)
-  await ensureQueues(term, retry, queueId === 0 ? 1 : topic.readQueueNums, broker)
+  const queues = queueId === 0 ? 1 : topic.readQueueNums
+  const present = await broker.topics.ensure(newTopic(retry, queues))
+  if (queues > present.readQueueNums) {
+    const enlarged = { ...present, readQueueNums: queues, writeQueueNums: queues }
+    await term.execute({ type: 'putTopic', topic: enlarged }, { topic: retry })
+  }
   copy.properties.set(MessageProperty.RETRY_TOPIC, topicName)
   if (lightQueue !== undefined)
     copy.properties.set(MessageProperty.INNER_MULTI_DISPATCH, lightQueue)
@@ -133,16 +137,4 @@ async function originalQueueOf(
   // The id may be that of another broker group, where the position means something else.
   const isSame = topics.includes(found.topic) && offsetIdOf(found) === originId
   return isSame && found.queueId < topic.readQueueNums ? found.queueId : 0
-}
-
-async function ensureQueues(
-  term: LeaderTerm,
-  name: string,
-  queues: number,
-  broker: DeliveryContext
-): Promise<void> {
-  const present = await broker.topics.ensure(newTopic(name, queues))
-  if (queues <= present.readQueueNums) return
-  const topic = { ...present, readQueueNums: queues, writeQueueNums: queues }
-  await term.execute({ type: 'putTopic', topic }, { topic: name })
 }

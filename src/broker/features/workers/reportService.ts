@@ -104,21 +104,12 @@ export class ReportService {
     return [...(this.#groups.get(group)?.reports.values() ?? [])]
       .filter(({ position, report }) => position >= 0 && report.nextDeliveryTimestamp > wallMs)
       .map(kept => {
-        const { topic, clientId, reason, attempt, nextDeliveryTimestamp } = kept.report
+        const { topic, clientId, reason, attempt, nextDeliveryTimestamp: dueMs } = kept.report
         const end = (): void => {
           kept.position = -1
           kept.report.nextDeliveryTimestamp = 0
         }
-        const { position } = kept
-        return {
-          topic,
-          clientId,
-          reason,
-          position,
-          failures: attempt,
-          dueMs: nextDeliveryTimestamp,
-          end
-        }
+        return { topic, clientId, reason, position: kept.position, failures: attempt, dueMs, end }
       })
   }
 
