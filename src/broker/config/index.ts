@@ -7,9 +7,8 @@ export {
   shownValue
 } from './liveConfig.ts'
 export { reportOversized } from './memoryDefaults.ts'
-export { nearestKey } from './nearestKey.ts'
 export { followerBrokerId, freeBrokerId, parsePeers } from './peers.ts'
-export { keyWarnings, reportKeys, reportWithoutEffect } from './report.ts'
+export { keyWarnings, nearestKey, reportKeys, reportWithoutEffect } from './report.ts'
 export { type Settings, UNROUTABLE_HOST } from './settings.ts'
 export { settingDifferences } from './shared.ts'
 export { configKeys, isClusterKey, keySpec, needsSuperUser } from './table.ts'

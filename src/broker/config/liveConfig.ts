@@ -243,10 +243,9 @@ export class LiveConfig {
    * replaces values, such as the current role.
    */
   lines(shown: Readonly<Record<string, string>> = {}): string {
-    const lines: string[] = []
-    for (const name of Object.keys(this.values).sort(compareText)) {
-      lines.push(`${name}=${shownValue(name, shown[name] ?? valueNamed(this.values, name))}\n`)
-    }
-    return lines.join('')
+    return Object.keys(this.values)
+      .sort(compareText)
+      .map(name => `${name}=${shownValue(name, shown[name] ?? valueNamed(this.values, name))}\n`)
+      .join('')
   }
 }

@@ -1,7 +1,7 @@
 import type { Logger } from '../../platform/index.ts'
+import { nearestName } from '../../protocol/index.ts'
 import type { LiveConfig } from './liveConfig.ts'
-import { nearestKey } from './nearestKey.ts'
-import { keySpec } from './table.ts'
+import { configKeys, keySpec } from './table.ts'
 
 /** Keys found in many published files that RocketMQ does not know. */
 const INERT = [
@@ -46,6 +46,11 @@ export function keyWarnings(
       `LMQ3036: storePathCommitLog = ${log} has no effect: the log is stored under storePathRootDir, in ${root}/raft`
     )
   return warnings
+}
+
+/** Returns the key that was probably meant; null if none is similar. */
+export function nearestKey(name: string): string | null {
+  return nearestName(name, Object.keys(configKeys))
 }
 
 function unknownText(key: string): string {

@@ -5,7 +5,8 @@ import {
   type InitialUser,
   initialUsers,
   innerCredentials,
-  isNumeric
+  isNumeric,
+  namesIn
 } from '../../protocol/index.ts'
 import type { RetentionSettings } from '../../store/index.ts'
 import { parseDelayLevels } from './delayLevels.ts'
@@ -141,26 +142,15 @@ function addresses(
   problems: string[]
 ): string[] {
   const text = values[key]
-  const found: string[] = []
   // Some guides for RocketMQ have commas; clients accept both too.
-  for (const part of text.split(/[;,]/)) {
-    const address = part.trim()
-    if (address === '') continue
-    if (!isAddress(address)) {
-      problems.push(`${key} = ${text}: use host:port separated by ";", such as ${example}`)
-      return []
-    }
-    if (!found.includes(address)) found.push(address)
-  }
-  return found
+  const found = namesIn(text.replaceAll(',', ';'), ';')
+  if (found.every(isAddress)) return [...new Set(found)]
+  problems.push(`${key} = ${text}: use host:port separated by ";", such as ${example}`)
+  return []
 }
 
 function hours(text: string, problems: string[]): number[] {
-  const list = text
-    .split(';')
-    .map(part => part.trim())
-    .filter(part => part !== '')
-    .map(Number)
+  const list = namesIn(text, ';').map(Number)
   if (list.length === 0 || list.some(hour => !Number.isInteger(hour) || hour < 0 || hour > 23)) {
     problems.push(`deleteWhen = ${text}: use hours from 00 to 23 separated by ";"`)
     return []
@@ -323,10 +313,7 @@ export function compileSettings(values: ConfigValues, platform: Platform): Setti
     memberTls: memberTls(values, problems),
     followerBrokerId: part === 'slave' ? values.brokerId : followerBrokerId(selfId),
     rootDirectory: values.storePathRootDir,
-    logDirectory:
-      values.storePathCommitLog !== ''
-        ? values.storePathCommitLog
-        : `${values.storePathRootDir}/commitlog`,
+    logDirectory: values.storePathCommitLog || `${values.storePathRootDir}/commitlog`,
     segmentBytes: values.mappedFileSizeCommitLog,
     consumeQueueFileBytes: Math.ceil(values.mappedFileSizeConsumeQueue / 20) * 20,
     hotDataBytes: Math.floor(
