@@ -3,15 +3,18 @@ import {
   type RemotingCommand,
   RequestCode,
   ResponseCode,
-  requestOf
+  requestOf,
+  response,
+  responseTo
 } from '../../../protocol/index.ts'
+import type { Handlers } from '../../core/handler.ts'
 import type { MetadataContext } from '../context.ts'
 
 /** Timeout for the other members' responses, in ms. */
 const QUERY_TIMEOUT_MS = 500
 
 /** Returns the client ids of a group's consumers whose heartbeats this member has received. */
-export function localConsumerIds(broker: MetadataContext, group: string): string[] {
+function localConsumerIds(broker: MetadataContext, group: string): string[] {
   const members = broker.consumers.find(group)?.members.values() ?? []
   return [...new Set([...members].map(({ clientId }) => clientId))]
 }
@@ -49,7 +52,24 @@ export async function queryOtherMembers(
       broker.members.invoke(brokerAddress, query, QUERY_TIMEOUT_MS).catch(() => null)
     )
   )
-  return responses.filter(
-    (response): response is RemotingCommand => response?.code === ResponseCode.SUCCESS
-  )
+  return responses.filter((each): each is RemotingCommand => each?.code === ResponseCode.SUCCESS)
+}
+
+/**
+ * GET_CONSUMER_LIST_BY_GROUP (38), as RocketMQ's `ConsumerManageProcessor`. An empty list is an
+ * error, so that clients keep their queues. An incomplete one would take queues from consumers.
+ */
+export const consumerList: Handlers<MetadataContext> = {
+  async GET_CONSUMER_LIST_BY_GROUP(request, caller, broker) {
+    const { consumerGroup: name } = request.header
+    const member = broker.consumers.find(name)?.members.get(caller.connection.id)
+    if (member !== undefined) member.rebalancedMs = broker.platform.clock.monotonicMs()
+    const isLocalOnly = caller.forwarded && request.header.__LMQ_OWN !== undefined
+    const consumerIdList = isLocalOnly
+      ? localConsumerIds(broker, name)
+      : await consumerIds(broker, name)
+    if (consumerIdList.length === 0)
+      return response(ResponseCode.SYSTEM_ERROR, `no consumer for this group, ${name}`)
+    return responseTo(request, {}, { consumerIdList })
+  }
 }

@@ -211,15 +211,10 @@ export class ConsumerTable {
    */
   register(registration: ConsumerRegistration, client: Registrant, connection: Connection): void {
     let group = this.#groups.get(registration.group)
-    this.#checkCapacity(
-      registration,
-      group,
-      connection,
-      group?.owner ?? ownerOf(client, connection)
-    )
+    const owner = group?.owner ?? ownerOf(client, connection)
+    this.#checkCapacity(registration, group, connection, owner)
     this.clients.admit(group?.members, client, connection)
     if (group === undefined) {
-      const owner = ownerOf(client, connection)
       if (!this.#groupLimit.admits(owner))
         throw new LimitReachedError(
           this.#groupLimit.reason('too many groups are connected: raise maxGroups')

@@ -1,10 +1,13 @@
-import type { Timer } from '../../../platform/index.ts'
+import type { Clock, Logger, Timer } from '../../../platform/index.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { MetadataContext } from '../context.ts'
 import { ChangeNotifier } from './changeNotifier.ts'
 import { ConsumerTable } from './consumers.ts'
-import { closeSilentClients, scanPeriodMs } from './housekeeping.ts'
 import { ProducerTable } from './producers.ts'
+
+/** Time without a heartbeat after which a producer is dropped, ms, as in RocketMQ. */
+const producerExpiryMs = 120_000
+const scanPeriodMs = 10_000
 
 type Needs = Pick<
   MetadataContext,
@@ -51,4 +54,26 @@ export function clientTables(broker: Needs): {
     }
   }
   return { producers, consumers, feature }
+}
+
+/** Closes the connections of silent clients, which ends their registrations. */
+export function closeSilentClients(
+  { clock, logger }: { clock: Clock; logger: Logger },
+  { producers, consumers }: { producers: ProducerTable; consumers: ConsumerTable },
+  consumerExpiryMs: number
+): void {
+  const nowMs = clock.monotonicMs()
+  for (const client of [
+    ...producers.clients.silentSince(nowMs - producerExpiryMs),
+    ...consumers.clients.silentSince(nowMs - consumerExpiryMs)
+  ]) {
+    if (client.connection.closed) continue
+    const silentMs = Math.round(nowMs - client.lastHeartbeatMs)
+    logger.info('Client closed: no heartbeat', {
+      clientId: client.clientId,
+      address: client.connection.remoteAddress,
+      silentMs
+    })
+    client.connection.close(`no heartbeat for ${silentMs} ms`)
+  }
 }
