@@ -28,6 +28,7 @@ const EditTag = {
   newFile: 7,
   previousLog: 9
 } as const
+const SKIPPED_NUMBER_TAGS: number[] = [EditTag.nextFile, EditTag.lastSequence, EditTag.previousLog]
 
 /** The position at which to truncate a log so that the remainder is a state that once existed. */
 export interface LevelTruncation {
@@ -141,13 +142,8 @@ async function readVersion(disk: Disk, directory: string): Promise<Version> {
         tables.set(number, reader.number())
         reader.slice()
         reader.slice()
-      } else if (
-        tag === EditTag.nextFile ||
-        tag === EditTag.lastSequence ||
-        tag === EditTag.previousLog
-      ) {
-        reader.number()
-      } else throw new Error(`${name} has an edit of unknown kind ${tag}`)
+      } else if (SKIPPED_NUMBER_TAGS.includes(tag)) reader.number()
+      else throw new Error(`${name} has an edit of unknown kind ${tag}`)
     }
   }
   return { tables, logNumber }

@@ -424,13 +424,9 @@ export class Retention {
 
   /** `segments`: those that would be deleted, and the one after them. */
   #reportPinned(segments: readonly SegmentInfo[]): void {
-    const [first] = segments
-    let last = 1
-    while (last + 1 < segments.length) {
-      if (segments[last + 1]!.firstPosition - first!.firstPosition > PINNED_BYTES) break
-      last += 1
-    }
-    this.#host.pinned(segments[last]!.firstPosition)
+    const limit = segments[0]!.firstPosition + PINNED_BYTES
+    const last = segments.findLastIndex(({ firstPosition }) => firstPosition <= limit)
+    this.#host.pinned(segments[Math.max(1, last)]!.firstPosition)
   }
 
   /** Returns the lowest entry that a member still has to fetch. */
