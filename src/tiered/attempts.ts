@@ -103,19 +103,12 @@ export class Attempts {
     if (this.#current?.key === key && this.#current.stored === stored) return this.#current.attempts
     const isUntouched = this.#untouched === key
     if (isUntouched) this.#untouched = null
-    const allocateAttempt = (): number => this.allocateAttempt()
-    const attempts = new SegmentAttempts(
-      first,
-      stored?.attempts ?? [],
-      isUntouched,
-      allocateAttempt
-    )
+    const used = stored?.attempts ?? []
+    const attempts = new SegmentAttempts(first, used, isUntouched, this.allocateAttempt)
     this.#current = { key, stored, attempts }
     return attempts
   }
 
   /** Returns a new attempt number. */
-  allocateAttempt(): number {
-    return ++this.highest
-  }
+  readonly allocateAttempt = (): number => ++this.highest
 }

@@ -7,6 +7,7 @@
  *    start ────────── unindexed.before ──────────────────────────▶ log
  *          to be read      ◀── moves      in queues and key index
  */
+import { crc32 } from 'node:zlib'
 import { endOfTick } from '../platform/index.ts'
 import { getInt64, putInt32, putInt64 } from '../protocol/index.ts'
 import type { KeyValueChange } from '../store/index.ts'
@@ -29,7 +30,6 @@ import type { Bucket } from './bucket.ts'
 import { blocksOf, IndexReader, IndexWriter } from './indexBlocks.ts'
 import { INDEXED_BYTES, readIndex } from './indexObjects.ts'
 import { type Range, sliceAt } from './layout.ts'
-import { prependUnits } from './prependUnits.ts'
 
 /** Failed reads of an index after which the log is tried instead. */
 const INDEX_FAILURES_MAX = 3
@@ -212,4 +212,40 @@ export class Backfill {
   #throwIfStopped(): void {
     if (this.#isStopped) throw new Error('the store is shutting down')
   }
+}
+
+/**
+ * Prepends units to a queue and extends the checksums over them. Call it within
+ * `Checkpoints.amend`. It changes nothing once `isNeeded` returns false.
+ */
+async function prependUnits(
+  { files, machine }: Pick<TieredHost, 'files' | 'machine'>,
+  queue: ConsumeQueue,
+  { first, bytes }: { readonly first: number; readonly bytes: Buffer },
+  changes: KeyValueChange[],
+  isNeeded: () => boolean
+): Promise<void> {
+  if (!isNeeded()) return
+  const { geometry } = files.checks
+  const end = first + bytes.length / UNIT_BYTES
+  // The new units share this block, and its checksum, with the queue's first ones.
+  const shared = geometry.blockFirst(end - 1)
+  const sharedEnd = Math.min(geometry.blockEnd(shared), queue.flushedOffset)
+  const block = sharedEnd > end ? await files.readBlock(queue, shared) : Buffer.alloc(0)
+  if (block === null) throw files.damaged(queue, end, 'are damaged or missing')
+  await files.write(queue, first, bytes)
+  if (!isNeeded()) return
+  const units = Buffer.concat([bytes, block.subarray((end - shared) * UNIT_BYTES)])
+  const crcUpTo = (blockFirst: number, to: number): number =>
+    crc32(units.subarray(Math.max(0, blockFirst - first) * UNIT_BYTES, (to - first) * UNIT_BYTES))
+  for (let at = geometry.blockFirst(first); at <= shared; at = geometry.blockEnd(at)) {
+    const blockEnd = geometry.blockEnd(at)
+    if (blockEnd > queue.flushedOffset) queue.flushedCrc = crcUpTo(at, queue.flushedOffset)
+    else changes.push(files.checks.record(queue, at, crcUpTo(at, blockEnd)))
+    if (blockEnd > queue.syncedOffset) queue.syncedCrc = crcUpTo(at, queue.syncedOffset)
+    files.evictBlock(queue, at)
+  }
+  queue.minOffset = first
+  queue.checkedFrom = first
+  machine.markDirty(queue)
 }

@@ -258,7 +258,7 @@ export class Uploader {
     const { folder, point: before } = head
     const point = await writePoint(this.#host, inFolder(this.#bucket, folder), head, {
       reusesChunks: before !== this.#auditor.lostPoint,
-      nextAttempt: () => this.#attempts.allocateAttempt(),
+      nextAttempt: this.#attempts.allocateAttempt,
       storeBefore: async position => {
         for (let next = this.#nextSealed(); next !== null && next.first < position; ) {
           await this.#store(head, next)
