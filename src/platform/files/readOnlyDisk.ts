@@ -17,35 +17,29 @@ export function readOnlyDisk(disk: Disk): Disk {
   }
   return {
     async open(path, options): Promise<DiskFile> {
-      if (options?.create !== true || (await disk.exists(path))) {
-        const file = await disk.open(path)
-        const writes: { bytes: Buffer; at: number }[] = []
-        return {
-          path,
-          async read(target, offset, length, position) {
-            const range = target.subarray(offset, offset + length)
-            let count = await file.read(target, offset, length, position)
-            for (const { bytes, at } of writes) {
-              if (at > position + count || at + bytes.length <= position) continue
-              const to = Math.max(at - position, 0)
-              count = Math.max(count, to + bytes.copy(range, to, Math.max(position - at, 0)))
-            }
-            return count
-          },
-          ...unwritten,
-          writeDurably: async (buffers, at) =>
-            void writes.push({ bytes: Buffer.concat(buffers), at }),
-          size: () => file.size(),
-          close: () => file.close()
-        }
+      if (options?.create === true && !(await disk.exists(path))) {
+        const empty = async (): Promise<number> => 0
+        return { path, read: empty, ...unwritten, size: empty, close: nothing }
       }
-      const empty = async (): Promise<number> => 0
+      const file = await disk.open(path)
+      const writes: { bytes: Buffer; at: number }[] = []
       return {
         path,
-        read: empty,
+        async read(target, offset, length, position) {
+          const range = target.subarray(offset, offset + length)
+          let count = await file.read(target, offset, length, position)
+          for (const { bytes, at } of writes) {
+            if (at > position + count || at + bytes.length <= position) continue
+            const to = Math.max(at - position, 0)
+            count = Math.max(count, to + bytes.copy(range, to, Math.max(position - at, 0)))
+          }
+          return count
+        },
         ...unwritten,
-        size: empty,
-        close: nothing
+        writeDurably: async (buffers, at) =>
+          void writes.push({ bytes: Buffer.concat(buffers), at }),
+        size: () => file.size(),
+        close: () => file.close()
       }
     },
     makeDirectory: nothing,

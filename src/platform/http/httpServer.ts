@@ -1,14 +1,9 @@
 import http from 'node:http'
 import { reasonOf } from '../logging/reasonOf.ts'
-import type { Listener } from '../network.ts'
-import { unmapIpv4 } from '../network.ts'
-import { openHttpPort } from '../sockets/openPort.ts'
+import { type Listener, unmapIpv4 } from '../network.ts'
+import { type ListenAddress, openHttpPort } from '../sockets/openPort.ts'
 
-export interface HttpServerOptions {
-  /** IP address or host name; undefined for all. */
-  readonly host: string | undefined
-  /** Port; 0 for any free one. */
-  readonly port: number
+export interface HttpServerOptions extends ListenAddress {
   /** Further connections are closed at once. */
   readonly connectionsMax: number
   /** Handles a request from an IP address. An exception becomes a 500 response with its message. */

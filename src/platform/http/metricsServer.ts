@@ -1,6 +1,7 @@
 import type { Logger } from '../logger.ts'
 import { reasonOf } from '../logging/reasonOf.ts'
 import type { Listener } from '../network.ts'
+import type { ListenAddress } from '../sockets/openPort.ts'
 import { Mutex } from '../time/mutex.ts'
 import { serveText } from './textServer.ts'
 
@@ -23,11 +24,7 @@ export interface MetricFamily {
   readonly values: readonly MetricValue[]
 }
 
-export interface MetricsServerOptions {
-  /** IP address or host name; undefined for all. */
-  readonly host: string | undefined
-  /** Port; 0 for any free one. */
-  readonly port: number
+export interface MetricsServerOptions extends ListenAddress {
   readonly logger: Logger
   /** Labels of the process' own metrics: processor time, memory, stalls of the event loop. */
   readonly processLabels?: Readonly<Record<string, string>>
@@ -51,14 +48,11 @@ export async function serveMetrics(options: MetricsServerOptions): Promise<Liste
     return `${await own.metrics()}\n${await ofProcess.metrics()}`
   }
   const mutex = new Mutex()
-  const collectExclusively = (): Promise<string> => {
-    const created = mutex.run(text)
-    created.catch((error: unknown) => {
-      const reason = reasonOf(error)
-      options.logger.warn('LMQ7032: Collecting metrics failed', { reason })
+  const collectExclusively = (): Promise<string> =>
+    mutex.run(text).catch((error: unknown) => {
+      options.logger.warn('LMQ7032: Collecting metrics failed', { reason: reasonOf(error) })
+      throw error
     })
-    return created
-  }
   return serveText({
     host: options.host,
     port: options.port,

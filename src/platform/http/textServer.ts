@@ -3,7 +3,7 @@ import { promisify } from 'node:util'
 import { gzip } from 'node:zlib'
 import { reasonOf } from '../logging/reasonOf.ts'
 import type { Listener } from '../network.ts'
-import { openHttpPort } from '../sockets/openPort.ts'
+import { type ListenAddress, openHttpPort } from '../sockets/openPort.ts'
 
 const gzipped = promisify(gzip)
 /** Further connections are closed at once. */
@@ -18,11 +18,7 @@ export interface TextResponse {
   readonly type?: string
 }
 
-export interface TextServerOptions {
-  /** IP address or host name; undefined for all. */
-  readonly host: string | undefined
-  /** Port; 0 for any free one. */
-  readonly port: number
+export interface TextServerOptions extends ListenAddress {
   /** Returns null for an unknown path. An exception becomes a 500 response with its message. */
   readonly handle: (path: string) => Promise<TextResponse | null>
 }

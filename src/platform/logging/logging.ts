@@ -55,7 +55,7 @@ export class Logging {
     this.#options = options
     this.#line = options.format === 'json' ? jsonLineOf : lineOf
     this.#console = options.console
-      ? new LogWriter(consoleTarget, this.#droppedLineOptions('console'))
+      ? new LogWriter(consoleTarget, { droppedLine: droppedLineOf('console', this.#line) })
       : null
   }
 
@@ -101,7 +101,7 @@ export class Logging {
     const path = join(directory, `${name}.log`)
     const limits = { bytesMax: fileBytesMax ?? FILE_BYTES_MAX, filesMax: filesMax ?? FILES_MAX }
     const options: LogWriterOptions = {
-      ...this.#droppedLineOptions(name, format),
+      droppedLine: droppedLineOf(name, format),
       onError: error =>
         this.#console?.write(
           error === null
@@ -130,19 +130,14 @@ export class Logging {
     }
     return { error: at('error'), warn: at('warn'), info: at('info'), debug: at('debug') }
   }
-
-  #droppedLineOptions(
-    name: string,
-    format: LineFormatter = this.#line
-  ): Pick<LogWriterOptions, 'droppedLine'> {
-    return {
-      droppedLine: count =>
-        format(name, 'warn', 'LMQ7031: Log lines dropped: they could not be written', { count })
-    }
-  }
 }
 
 type LineFormatter = (name: string, level: LogLevel, message: string, fields?: LogFields) => string
+
+function droppedLineOf(name: string, format: LineFormatter): LogWriterOptions['droppedLine'] {
+  return count =>
+    format(name, 'warn', 'LMQ7031: Log lines dropped: they could not be written', { count })
+}
 
 /**
  * Formats an event as
@@ -179,9 +174,8 @@ function localTime(now: Date): string {
 }
 
 function tail(fields: LogFields | undefined): string {
-  if (fields === undefined) return ''
   let text = ''
-  for (const [key, value] of Object.entries(fields)) text += ` ${key}=${plain(value)}`
+  for (const [key, value] of Object.entries(fields ?? {})) text += ` ${key}=${plain(value)}`
   return text
 }
 

@@ -77,12 +77,8 @@ class RealFile implements DiskFile {
     const inPool = (): Promise<number> =>
       poolReads.run(this.path, () => this.#read(target, offset, length, position))
     if (readThreads === null || this.#isClosed) return inPool()
-    return readThreads.read(
-      this.#descriptor,
-      target.subarray(offset, offset + length),
-      position,
-      inPool
-    )
+    const range = target.subarray(offset, offset + length)
+    return readThreads.read(this.#descriptor, range, position, inPool)
   }
 
   readSpans(read: SpanRead): Promise<SpanResult | null> {
@@ -145,11 +141,8 @@ class RealFile implements DiskFile {
   ): Promise<void> {
     if (this.#isDirect && (await this.#wroteDirectly(how, buffers, position))) return
     if (this.#direct !== null) (await this.#direct)?.clearCache()
-    await this.#writeAll(
-      isDurable ? await this.#openDurable() : this.#descriptor,
-      buffers,
-      position
-    )
+    const descriptor = isDurable ? await this.#openDurable() : this.#descriptor
+    await this.#writeAll(descriptor, buffers, position)
   }
 
   #tracked(write: Promise<void>): Promise<void> {

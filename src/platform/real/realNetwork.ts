@@ -27,11 +27,8 @@ interface DenoPermissions {
 }
 
 function connectTimeout({ host, port, timeoutMs }: ConnectOptions): NodeJS.ErrnoException {
-  const error: NodeJS.ErrnoException = new Error(
-    `no connection to ${host}:${port} within ${timeoutMs} ms`
-  )
-  error.code = 'ETIMEDOUT'
-  return error
+  const error = new Error(`no connection to ${host}:${port} within ${timeoutMs} ms`)
+  return Object.assign(error, { code: 'ETIMEDOUT' })
 }
 
 async function listenOnce(

@@ -10,6 +10,14 @@ const FIRST_CHECK_MS = 1000
 /** Interval between checks of the TLS files, which may be renewed while no client connects, ms. */
 const CHECK_INTERVAL_MS = 60_000
 
+/** Where a server listens. */
+export interface ListenAddress {
+  /** IP address or host name; undefined for all. */
+  readonly host: string | undefined
+  /** Port; 0 for any free one. */
+  readonly port: number
+}
+
 /** Checks a port's TLS files periodically. Returns a function that ends it. */
 export function watchTlsFiles(encryption: Encryption): () => void {
   const check = (): void => encryption.checkFiles()

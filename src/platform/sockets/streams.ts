@@ -6,7 +6,7 @@ import { Encryption } from '../tls/encryption.ts'
 import type { TlsSettings } from '../tls/tls.ts'
 import { AnonymousConnections } from './anonymousConnections.ts'
 import { ConnectionsByAddress } from './connectionsByAddress.ts'
-import { openPort } from './openPort.ts'
+import { type ListenAddress, openPort } from './openPort.ts'
 
 const NOTHING = Buffer.alloc(0)
 const SILENCE_MS = 30_000
@@ -14,11 +14,7 @@ const SILENCE_MS = 30_000
 export const OPENING_MIN = 16
 
 /** Options of a port for streams. */
-export interface StreamListenOptions {
-  /** IP address or host name; undefined for all. */
-  readonly host: string | undefined
-  /** Port; 0 for any free one. */
-  readonly port: number
+export interface StreamListenOptions extends ListenAddress {
   readonly tls: TlsSettings
   /** A further connection displaces one that is still opening, or is closed at once. */
   readonly connectionsMax: number

@@ -54,12 +54,8 @@ export interface MemberTls {
 }
 
 /** Returns settings for mutual TLS. */
-export function memberTlsSettings({
-  keyPath,
-  certPath,
-  caPath,
-  isRequired
-}: MemberTls): TlsSettings {
+export function memberTlsSettings(tls: MemberTls): TlsSettings {
+  const { keyPath, certPath, caPath, isRequired } = tls
   const files = { keyPath, certPath, keyPassword: null, trustCertPath: caPath, verifiesPeer: true }
   return {
     mode: isRequired ? 'enforcing' : 'permissive',

@@ -84,17 +84,13 @@ export class FileIdentity implements TlsIdentity {
     if (problem === this.#problem) return
     this.#problem = problem
     const side = this.#side
-    if (problem === '') this.#logger.info('TLS files valid again', { side })
+    const logger = this.#logger
+    const fields = { side, problem }
+    if (problem === '') logger.info('TLS files valid again', { side })
     else if (this.#lastValid === null)
-      this.#logger.error('LMQ7033: TLS files invalid: connections fail until they are repaired', {
-        side,
-        problem
-      })
+      logger.error('LMQ7033: TLS files invalid: connections fail until they are repaired', fields)
     else
-      this.#logger.error('LMQ7034: New TLS files invalid: the previous certificate stays in use', {
-        side,
-        problem
-      })
+      logger.error('LMQ7034: New TLS files invalid: the previous certificate stays in use', fields)
   }
 
   async #read(): Promise<SecureContextOptions> {
