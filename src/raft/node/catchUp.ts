@@ -56,14 +56,9 @@ export class CatchUp {
 
   request(request: ReadRequest): void {
     this.#batches.delete(request.peer)
-    const generation = this.#generation
     const delayMs = (this.#nextMs.get(request.peer) ?? 0) - this.#clock.monotonicMs()
     if (delayMs <= 1) this.#read(request)
-    else {
-      this.#clock.after(delayMs, () => {
-        if (this.#generation === generation) this.#read(request)
-      })
-    }
+    else this.#readAfter(delayMs, request)
   }
 
   /** Returns the entry as last read for this peer; null if it was not. */
@@ -82,6 +77,13 @@ export class CatchUp {
   clear(): void {
     this.#generation += 1
     this.#batches.clear()
+  }
+
+  #readAfter(delayMs: number, request: ReadRequest): void {
+    const generation = this.#generation
+    this.#clock.after(delayMs, () => {
+      if (this.#generation === generation) this.#read(request)
+    })
   }
 
   #read(request: ReadRequest): void {
@@ -103,15 +105,10 @@ export class CatchUp {
       (error: Error) => {
         if (this.#stopped || this.#generation !== generation) return
         // The log reports damage to the core, and the node reports trimming.
-        if (error instanceof DamagedEntryError || error instanceof TrimmedError) {
+        if (error instanceof DamagedEntryError || error instanceof TrimmedError)
           this.#host.entriesRead(request, [])
-        } else if (isShortage(error)) {
-          this.#clock.after(SHORTAGE_PAUSE_MS, () => {
-            if (this.#generation === generation) this.#read(request)
-          })
-        } else {
-          this.#host.readFailed(request, error)
-        }
+        else if (isShortage(error)) this.#readAfter(SHORTAGE_PAUSE_MS, request)
+        else this.#host.readFailed(request, error)
       }
     )
   }

@@ -182,12 +182,8 @@ export class Effects {
 
   /** Keeps streams to exactly the members of the configuration and to the sender of a snapshot. */
   connectPeers(): void {
-    for (const peer of connectPeers(
-      this.#parts.core,
-      this.#parts.options,
-      this.#parts.transport,
-      this.#parts.snapshots.receiver.sourceMember
-    )) {
+    const { core, options, transport, snapshots } = this.#parts
+    for (const peer of connectPeers(core, options, transport, snapshots.receiver.sourceMember)) {
       this.#parts.catchUp.evict(peer)
       this.#parts.push({ kind: 'linkDown', peer })
     }
@@ -206,8 +202,7 @@ export class Effects {
         : { ...patch, founders: founders.map(({ id, uid }) => ({ id, uid })) }
     this.#parts.log.saveHardState(withMembers).then(
       () => this.#parts.deliver({ kind: 'hardStateSaved', seq }),
-      (error: Error) =>
-        this.#parts.deliver({ kind: 'storageFailed', reason: `hard state: ${error.message}` })
+      (error: Error) => this.#storageFailed('hard state', error)
     )
   }
 
@@ -216,12 +211,13 @@ export class Effects {
     if (entry === undefined)
       throw new Error(`entry ${index} is to be rewritten but was not received`)
     this.#parts.options.platform.blocks.keep(entry.bytes)
-    this.#parts.log.writeRepair(index, entry.bytes).catch((error: Error) =>
-      this.#parts.deliver({
-        kind: 'storageFailed',
-        reason: `repair of ${index}: ${error.message}`
-      })
-    )
+    this.#parts.log
+      .writeRepair(index, entry.bytes)
+      .catch((error: Error) => this.#storageFailed(`repair of ${index}`, error))
+  }
+
+  #storageFailed(operation: string, error: Error): void {
+    this.#parts.deliver({ kind: 'storageFailed', reason: `${operation}: ${error.message}` })
   }
 
   #roleChanged(role: Role): void {

@@ -13,11 +13,7 @@ export function forceRecoveryRejection(
   // A recovering node also waits for the voters of older and lost configurations (R-D6w).
   const ids = [...new Set(core.possibleMembers.flatMap(m => (m.role === 'voter' ? [m.id] : [])))]
   const unknown = withoutIds.find(id => !ids.includes(id))
-  const rejected = (rejection: string, text: string): ChangeResult => ({
-    refusal: rejection,
-    text,
-    leaderId
-  })
+  const rejected = (refusal: string, text: string): ChangeResult => ({ refusal, text, leaderId })
   if (unknown !== undefined)
     return rejected('unknownMember', `${unknown} is not a voter; voters are ${ids.join(', ')}`)
   if (withoutIds.length === 0 || withoutIds.includes(selfId))

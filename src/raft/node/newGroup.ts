@@ -112,13 +112,8 @@ export async function makeNewGroup(options: NewGroupOptions): Promise<NewGroup> 
       )
     }
     const term = Math.max(log.hardState.term, log.lastTerm) + (options.renames ? 1 : TERMS_AHEAD)
-    created = await writeConfiguration(log, writes, {
-      ...options,
-      uid,
-      clusterId,
-      term,
-      segmentBytes: state.segmentBytes
-    })
+    const group = { ...options, uid, clusterId, term, segmentBytes: state.segmentBytes }
+    created = await writeConfiguration(log, writes, group)
   } finally {
     await log.close({ orderly: true })
   }
@@ -148,10 +143,8 @@ async function writeConfiguration(
   group: NewGroupOptions & { uid: string; clusterId: string; term: number; segmentBytes: number }
 ): Promise<NewGroup> {
   const { uid, clusterId, term, selfId, raftAddress, brokerAddress = '', segmentBytes } = group
-  let version = 0
-  for (const { body } of [...log.known.inLog, ...log.known.lost]) {
-    version = Math.max(version, decodeConfiguration(body).version)
-  }
+  const known = [...log.known.inLog, ...log.known.lost]
+  const version = Math.max(0, ...known.map(({ body }) => decodeConfiguration(body).version))
   const self = {
     id: selfId,
     uid,

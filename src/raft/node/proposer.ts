@@ -161,20 +161,11 @@ export class Proposer {
   }
 
   #appendCoreEntry(placement: Placement, timeMs: number): Entry {
-    const body =
-      placement.configuration === null
-        ? new Uint8Array(0)
-        : encodeConfiguration(placement.configuration)
+    const { configuration, entryKind, isFork } = placement
+    const body = configuration === null ? new Uint8Array(0) : encodeConfiguration(configuration)
     const bytes = Buffer.allocUnsafeSlow(ENTRY_HEADER_BYTES + body.length)
     bytes.set(body, ENTRY_HEADER_BYTES)
-    const entry = this.#seal(
-      bytes,
-      placement,
-      placement.entryKind,
-      placement.isFork ? FLAG_FORK : 0,
-      0,
-      timeMs
-    )
+    const entry = this.#seal(bytes, placement, entryKind, isFork ? FLAG_FORK : 0, 0, timeMs)
     this.#log.append([entry], placement.writeSeq, true)
     return entry
   }

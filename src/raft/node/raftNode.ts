@@ -1,4 +1,4 @@
-import type { Clock, DiskSpace } from '../../platform/index.ts'
+import { type Clock, type DiskSpace, pause } from '../../platform/index.ts'
 import type { SnapshotFacts } from '../core/index.ts'
 import {
   discardBefore,
@@ -65,7 +65,7 @@ export class Node implements RaftNode {
   readonly #machine: StateMachine
   #phase: Phase = 'opened'
   #stopReason: string | null = null
-  #transferWaiters: ((end: TransferEnd) => void)[] = []
+  readonly #transferWaiters: ((end: TransferEnd) => void)[] = []
   readonly #changes = new Map<number, (end: ChangeResult) => void>()
   #lastChangeId = 0
   readonly #waiters = new Set<() => void>()
@@ -412,15 +412,13 @@ export class Node implements RaftNode {
   }
 
   #transferEnded(end: TransferEnd): void {
-    const waiters = this.#transferWaiters
-    this.#transferWaiters = []
-    for (const waiter of waiters) waiter(end)
+    for (const waiter of this.#transferWaiters.splice(0)) waiter(end)
   }
 
   #fatal(reason: string): void {
     this.#stopReason = reason
     const closed = this.#close(reason, false).catch(() => {})
-    const late = new Promise<void>(resolve => void this.#clock.after(FATAL_CLOSE_MS, resolve))
+    const late = pause(this.#clock, FATAL_CLOSE_MS)
     void Promise.race([closed, late]).then(() => this.#options.onFatal?.(reason))
   }
 

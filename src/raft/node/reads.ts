@@ -24,7 +24,7 @@ export class Reads {
   readonly #clock: Clock
   readonly #request: (id: number) => void
   #nextId = 1
-  #collecting: Waiter[] = []
+  readonly #collecting: Waiter[] = []
   readonly #rounds = new Map<number, Round>()
   #waiting = 0
 
@@ -44,11 +44,9 @@ export class Reads {
   }
 
   readonly #onTickEnd = (): void => {
-    const waiters = this.#collecting
+    const waiters = this.#collecting.splice(0)
     if (waiters.length === 0) return
-    this.#collecting = []
-    const id = this.#nextId
-    this.#nextId += 1
+    const id = this.#nextId++
     this.#rounds.set(id, { id, index: 0, waiters })
     this.#request(id)
   }
@@ -83,8 +81,7 @@ export class Reads {
   /** Fails all reads, confirmed or not, when leadership ends. */
   failAll(leaderId: string | null): void {
     for (const id of [...this.#rounds.keys()]) this.failed(id, 'notLeader', leaderId)
-    const waiters = this.#collecting
-    this.#collecting = []
+    const waiters = this.#collecting.splice(0)
     this.#waiting -= waiters.length
     for (const waiter of waiters) waiter.reject(new NotLeaderError(leaderId))
   }

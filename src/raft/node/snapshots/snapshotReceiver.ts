@@ -157,7 +157,7 @@ export class SnapshotReceiver {
   async #fetchAll(current: Fetch): Promise<string | null> {
     const { manifest } = current
     const { snapshotId, index, start } = manifest
-    const { clock, disk, directory } = this.#host
+    const { clock, disk, directory, logger } = this.#host
     const stateOnly = current.plan === 'state'
     const copy = await LogCopy.open(
       disk,
@@ -168,13 +168,13 @@ export class SnapshotReceiver {
       stateOnly
     )
     current.copy = copy
-    this.#host.logger.info(
+    logger.info(
       copy.doneBytes === 0
         ? `Started copying snapshot ${snapshotId} from ${current.source}`
         : `Resumed a copy as snapshot ${snapshotId} from ${current.source}`,
       { firstIndex: start.index + 1, index, bytes: copy.totalBytes, haveBytes: copy.doneBytes }
     )
-    const beganMs = this.#host.clock.monotonicMs()
+    const beganMs = clock.monotonicMs()
     let loggedMs = beganMs
     let loggedBytes = copy.doneBytes
     let verifyFailures = 0
@@ -185,35 +185,32 @@ export class SnapshotReceiver {
       } catch (error) {
         if (!(error instanceof CopyDamagedError)) throw error
         verifyFailures += 1
-        this.#host.logger.warn(
-          'LMQ1053: A snapshot part differs from the offer; fetching it again',
-          {
-            snapshotId,
-            cause: error.message
-          }
-        )
+        logger.warn('LMQ1053: A snapshot part differs from the offer; fetching it again', {
+          snapshotId,
+          cause: error.message
+        })
         if (verifyFailures >= VERIFY_FAILURES_MAX) return error.message
         continue
       }
       if (part === null && current.plan === 'state' && !this.#host.hasEntry(index)) {
-        await pause(this.#host.clock, LOG_POLL_MS)
+        await pause(clock, LOG_POLL_MS)
         continue
       }
       if (part === null) {
-        const seconds = Math.round((this.#host.clock.monotonicMs() - beganMs) / 1000)
-        this.#host.logger.info(`Snapshot ${snapshotId} copied and verified`, { seconds, index })
+        const seconds = Math.round((clock.monotonicMs() - beganMs) / 1000)
+        logger.info(`Snapshot ${snapshotId} copied and verified`, { seconds, index })
         return null
       }
       const bytes = await this.#pull(current, part)
       if (!this.#isActive(current)) break
       if (bytes === ABANDONED) return `${current.source} no longer keeps it`
       await copy.write(part, bytes)
-      const nowMs = this.#host.clock.monotonicMs()
+      const nowMs = clock.monotonicMs()
       if (nowMs - loggedMs < PROGRESS_MS) continue
       const { doneBytes } = copy
       const bytesPerSecond = Math.round(((doneBytes - loggedBytes) * 1000) / (nowMs - loggedMs))
       const percent = Math.floor((doneBytes * 100) / copy.totalBytes)
-      this.#host.logger.info(`Copying snapshot ${snapshotId}: ${percent} %`, {
+      logger.info(`Copying snapshot ${snapshotId}: ${percent} %`, {
         doneBytes,
         bytes: copy.totalBytes,
         bytesPerSecond
@@ -256,14 +253,9 @@ export class SnapshotReceiver {
     }
     const hasValidLength = payload.length > 0 && payload.length <= part.bytes
     if (!hasValidLength || crc32(payload) !== reply.crc) {
-      this.#host.logger.warn(
-        'LMQ1054: Received a damaged chunk of a snapshot; requesting it again',
-        {
-          snapshotId: reply.snapshotId,
-          file: reply.name,
-          offset: reply.offset
-        }
-      )
+      const { logger } = this.#host
+      const fields = { snapshotId: reply.snapshotId, file: reply.name, offset: reply.offset }
+      logger.warn('LMQ1054: Received a damaged chunk of a snapshot; requesting it again', fields)
       return
     }
     this.#lastChunkMs = this.#host.clock.monotonicMs() - awaited.requestedMs

@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib'
-import { pause, type Timer } from '../../../platform/index.ts'
+import { addToCount, pause, type Timer } from '../../../platform/index.ts'
 import type { Configuration, SnapshotFacts } from '../../core/index.ts'
 import {
   encodeManifest,
@@ -187,15 +187,8 @@ export class SnapshotSender {
     }
     const createdMs = this.#host.clock.monotonicMs()
     const bytes = encodeManifest(manifest)
-    return {
-      manifest,
-      bytes,
-      statePath,
-      forBackup,
-      createdMs,
-      usedMs: createdMs,
-      pullers: new Map()
-    }
+    const pullers: Offer['pullers'] = new Map()
+    return { manifest, bytes, statePath, forBackup, createdMs, usedMs: createdMs, pullers }
   }
 
   /** Returns the manifest of this state and the log up to it. */
@@ -311,9 +304,7 @@ export class SnapshotSender {
       if (atMs - nowMs > 1) await pause(this.#host.clock, atMs - nowMs)
       return await this.#chunk(peer, range, length)
     } finally {
-      const left = (this.#waitingRanges.get(peer) ?? 1) - 1
-      if (left === 0) this.#waitingRanges.delete(peer)
-      else this.#waitingRanges.set(peer, left)
+      addToCount(this.#waitingRanges, peer, -1)
     }
   }
 

@@ -202,20 +202,13 @@ export class PeerStream {
 
   /** Changes the addresses. An established connection stays. */
   setAddresses(addresses: readonly Address[]): void {
-    const same =
-      addresses.length === this.#addresses.length &&
-      addresses.every(({ host, port }, at) => {
-        const known = this.#addresses[at]
-        return known?.host === host && known.port === port
-      })
-    if (same) return
+    const text = addressesText(addresses)
+    if (text === addressesText(this.#addresses)) return
     this.#addresses = addresses
     this.#at = 0
     this.#connectedAt = null
     this.#connectFailuresInARow = 0
-    this.#options.logger.info(`Address of ${this.#id} changed`, {
-      addresses: addresses.map(({ host, port }) => `${host}:${port}`).join(' ')
-    })
+    this.#options.logger.info(`Address of ${this.#id} changed`, { addresses: text })
     this.reconnectNow()
   }
 
@@ -278,13 +271,12 @@ export class PeerStream {
     const { connectTimeoutMs } = this.#options.timings
     const helloTimeoutMs =
       connectTimeoutMs * 2 ** Math.min(this.#helloTimeoutsInARow, HELLO_DOUBLINGS_MAX)
+    const peerTimeoutMs = this.#options.events.peerTimeoutMs()
     const socket = this.#options.platform.network.connect({
       host,
       port,
-      timeoutMs:
-        connectTimeoutMs +
-        Math.min(this.#pings.lastRoundTripMs, this.#options.events.peerTimeoutMs()),
-      handshakeTimeoutMs: Math.max(TLS_HANDSHAKE_MS, this.#options.events.peerTimeoutMs())
+      timeoutMs: connectTimeoutMs + Math.min(this.#pings.lastRoundTripMs, peerTimeoutMs),
+      handshakeTimeoutMs: Math.max(TLS_HANDSHAKE_MS, peerTimeoutMs)
     })
     const nonce = this.#options.secret?.nonce() ?? ''
     const opening: Opening = { kind: 'opening', socket, deadline: null, nonce, challenge: '' }
@@ -358,11 +350,8 @@ export class PeerStream {
   #onHelloReply(socket: Socket, opening: Opening, reply: HelloReply): void {
     opening.deadline?.cancel()
     this.#helloTimeoutsInARow = 0
-    if (
-      this.#options.secret?.isRequired === true &&
-      opening.challenge === '' &&
-      reply.refuseCode === 0
-    ) {
+    const { secret } = this.#options
+    if (secret?.isRequired === true && opening.challenge === '' && reply.refuseCode === 0) {
       this.#logRejection(`${this.#id} has no raftSecret, which this node requires`)
       socket.destroy()
       return
@@ -395,10 +384,8 @@ export class PeerStream {
     this.#backoffMs = 0
     this.#lastError = ''
     this.#lastRejection = ''
-    this.#options.logger.info(`Connected to ${this.#id}`, {
-      host: this.#address.host,
-      port: this.#address.port
-    })
+    const { host, port } = this.#address
+    this.#options.logger.info(`Connected to ${this.#id}`, { host, port })
   }
 
   #isUpOn(socket: Socket): boolean {
@@ -500,6 +487,10 @@ export class PeerStream {
     this.#lastRejectionMs = nowMs
     this.#options.logger.warn(`LMQ1048: ${message}`)
   }
+}
+
+function addressesText(addresses: readonly Address[]): string {
+  return addresses.map(({ host, port }) => `${host}:${port}`).join(' ')
 }
 
 const PING_FRAME = encodeFrameHead(FrameType.ping, new Uint8Array(0), 0)
