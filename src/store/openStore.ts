@@ -143,24 +143,20 @@ async function openLocked(
 ): Promise<OpenedStore> {
   const { platform, logger, directory } = requested
   const { disk, clock } = platform
+  const raftDirectory = join(directory, 'raft')
   // A newer version may use another format for its state as well. Reject it here, before that looks
   // like damage.
   const existing =
-    lock === null ? null : await readHardState({ disk, clock, directory: join(directory, 'raft') })
+    lock === null ? null : await readHardState({ disk, clock, directory: raftDirectory })
   const options = existing === null ? requested : withSegmentsOf(existing.segmentBytes, requested)
   const bootId = await platform.host.bootId()
   // This comes first, because the database cannot be opened on a full disk.
-  const isDiscarded = await finishDiscard(disk, clock, join(directory, 'raft'))
+  const isDiscarded = await finishDiscard(disk, clock, raftDirectory)
   const state = await openState(options)
   try {
     if (isDiscarded || persistent.stateRepair.isPending) await discard(state, disk, directory)
     persistent.stateRepair.isPending = false
-    await installState(
-      options,
-      state,
-      bootId,
-      await pendingInstall(disk, clock, join(directory, 'raft'))
-    )
+    await installState(options, state, bootId, await pendingInstall(disk, clock, raftDirectory))
     try {
       return await openWithState(options, persistent, state, bootId, lock)
     } catch (error) {

@@ -197,12 +197,8 @@ export class OffsetCommits {
     this.#timer = null
     this.#waiting = new Map()
     this.#rewoundAtMs.clear()
-    const waiters = this.#waiters
-    this.#waiters = []
-    for (const waiter of waiters) waiter.failed(reason)
-    const flushWaiters = this.#flushWaiters
-    this.#flushWaiters = []
-    for (const wait of flushWaiters) wait.resolve()
+    for (const waiter of this.#waiters.splice(0)) waiter.failed(reason)
+    for (const wait of this.#flushWaiters.splice(0)) wait.resolve()
   }
 
   #completed(sent: InFlightFlush, waiters: OffsetWaiter[], failure: string | null): void {

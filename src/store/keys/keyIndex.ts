@@ -166,7 +166,7 @@ export class KeyIndex implements KeySink {
    */
   completeIndex(appliedIndex: number): number {
     if (this.#sealed.length === 0 && this.#chunk.records === 0) return appliedIndex
-    return this.#runs.at(-1) === undefined ? 0 : this.#completeOnDisk()
+    return this.#runs.reduce((max, run) => Math.max(max, run.completeIndex), 0)
   }
 
   add(hash: number, position: number, time: number, entryIndex: number): void {
@@ -419,12 +419,6 @@ export class KeyIndex implements KeySink {
     await this.#mutex.settled()
     await this.#summaries.close()
     await this.#files.closeAll()
-  }
-
-  #completeOnDisk(): number {
-    let complete = 0
-    for (const run of this.#runs) complete = Math.max(complete, run.completeIndex)
-    return complete
   }
 
   #seal(completeIndex: number): void {
