@@ -75,19 +75,15 @@ export const CONNECTION_BYTES = 20 * 1024
  * Returns `serverLimits` reduced to fit into the server's memory budget. Clients get no
  * descriptors or memory that the server itself needs.
  */
-export function serverLimitsOn({
-  host,
-  memory
-}: Pick<Platform, 'host' | 'memory'>): Pick<
-  RemotingLimits,
-  'connectionsMax' | 'outputTotalMaxBytes' | 'inputTotalMaxBytes'
-> {
-  const { connections, input, output } = memory.shares
+export function serverLimitsOn(
+  platform: Pick<Platform, 'host' | 'memory'>
+): Pick<RemotingLimits, 'connectionsMax' | 'outputTotalMaxBytes' | 'inputTotalMaxBytes'> {
+  const { connections, input, output } = platform.memory.shares
   const { connectionsMax, outputTotalMaxBytes } = serverLimits
   return {
     connectionsMax: Math.min(
       connectionsMax,
-      clientConnectionsMax(host),
+      clientConnectionsMax(platform.host),
       Math.floor(connections.limitBytes / CONNECTION_BYTES)
     ),
     outputTotalMaxBytes: Math.min(outputTotalMaxBytes, output.limitBytes),

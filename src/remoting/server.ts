@@ -223,19 +223,17 @@ export class RemotingServer {
 
   #accept(socket: Socket): void {
     const { limits, connections, rateLimitedLog } = this.#endpoint
-    if (socket.remoteAddress === '') {
-      // The connection was reset before it was accepted. No client awaits responses, and its
-      // requests must have no effect.
+    if (socket.remoteAddress === '' || this.#stopping) {
+      // Without an address, the connection was reset before it was accepted. No client awaits
+      // responses, and its requests must have no effect.
       socket.destroy()
       return
     }
-    if (this.#stopping || (connections.size >= limits.connectionsMax && !this.#evictFor(socket))) {
-      if (!this.#stopping) {
-        rateLimitedLog.warn('LMQ7041: Connection rejected: too many connections', {
-          remote: `${socket.remoteAddress}:${socket.remotePort}`,
-          connectionsMax: limits.connectionsMax
-        })
-      }
+    if (connections.size >= limits.connectionsMax && !this.#evictFor(socket)) {
+      rateLimitedLog.warn('LMQ7041: Connection rejected: too many connections', {
+        remote: `${socket.remoteAddress}:${socket.remotePort}`,
+        connectionsMax: limits.connectionsMax
+      })
       socket.destroy()
       return
     }

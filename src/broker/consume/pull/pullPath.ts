@@ -366,11 +366,10 @@ export class PullPath {
   /** Returns true if a fork keeps the pull from reading now. */
   #redirectAfterFork(pull: Pull): boolean {
     const redirect = this.#offsets.redirect(pull)
-    if (redirect !== null) {
-      const [code, remark, offset, minOffset] = redirect
-      this.#redirect(pull, code, remark, offset, minOffset)
-    }
-    return redirect !== null
+    if (redirect === null) return false
+    const [code, remark, offset, minOffset] = redirect
+    this.#redirect(pull, code, remark, offset, minOffset)
+    return true
   }
 
   /** Responds without messages: the client continues at `offset`. */

@@ -21,7 +21,7 @@ import { NO_STAGES, SendStages, type TopicStages } from '../stages.ts'
 import { typeProblem } from './messageType.ts'
 import { NewMessage, type Rules } from './newMessage.ts'
 import { encodePair, PropertyScan } from './propertyScan.ts'
-import { forbidden, ILLEGAL, type SendRejection, unsupported } from './rejection.ts'
+import { forbidden, ILLEGAL, illegal, type SendRejection, unsupported } from './rejection.ts'
 
 type Needs = Pick<
   MetadataContext,
@@ -95,10 +95,9 @@ export class SendValidator {
       return { code: ResponseCode.INVALID_PARAMETER, remark: topicProblemText(problem) }
     if (isForbiddenForSending(name)) return forbidden(name)
     if (isLightQueue(name))
-      return {
-        code: ResponseCode.MESSAGE_ILLEGAL,
-        remark: `${name} is a light message queue (LMQ): send to a topic, and name it in ${MessageProperty.INNER_MULTI_DISPATCH}`
-      }
+      return illegal(
+        `${name} is a light message queue (LMQ): send to a topic, and name it in ${MessageProperty.INNER_MULTI_DISPATCH}`
+      )
     const { topics } = this.#broker
     const topic = topics.find(name)
     return topic === undefined || topics.isBeingCreated(name) ? null : topic
@@ -114,18 +113,11 @@ export class SendValidator {
     client: string
   ): Promise<TopicSettings | SendRejection> {
     const { template, queues, sysFlag } = requested
-    const { gate, config } = this.#broker
+    const { gate, config, topics } = this.#broker
     // RocketMQ applies the setting to TBW102 only, but the cluster's topic is a template too.
     if (gate.isOn && !config.values.autoCreateTopicEnable) return noTopic(name)
     try {
-      const created = await this.#broker.topics.createBySend(
-        name,
-        template,
-        queues,
-        sysFlag,
-        client
-      )
-      return created ?? noTopic(name)
+      return (await topics.createBySend(name, template, queues, sysFlag, client)) ?? noTopic(name)
     } catch (error) {
       if (error instanceof PlacementError)
         return { code: error.responseCode, remark: error.message }
@@ -286,7 +278,7 @@ export class SendValidator {
   /** Returns why the topic's type forbids the scanned message; null if it does not. */
   #typeRejection(topic: TopicSettings): SendRejection | null {
     const remark = typeProblem(this.properties, topic, this.message.rules.checksType === 'all')
-    return remark === null ? null : { code: ResponseCode.MESSAGE_ILLEGAL, remark }
+    return remark === null ? null : illegal(remark)
   }
 
   /** Returns the checked message for the store, valid until the next one. */
