@@ -169,10 +169,7 @@ export class NamesrvConfig {
   /** Returns the first key that may not be changed over the network; null if all may. */
   forbiddenKey(entries: ReadonlyMap<string, string>): string | null {
     const listed = this.values.configBlackList.split(';')
-    for (const key of entries.keys()) {
-      if (FIXED_KEYS.includes(key) || listed.includes(key)) return key
-    }
-    return null
+    return [...entries.keys()].find(key => FIXED_KEYS.includes(key) || listed.includes(key)) ?? null
   }
 
   /**

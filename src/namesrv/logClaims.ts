@@ -1,4 +1,4 @@
-import type { Logger } from '../platform/index.ts'
+import { getOrInsert, type Logger } from '../platform/index.ts'
 import { RequestCode, requestOf } from '../protocol/index.ts'
 import type { Connection } from '../remoting/index.ts'
 import type { Registration } from './routeTypes.ts'
@@ -109,10 +109,7 @@ export class LogClaims {
       reportedConflict: null
     }
     this.#byName.set(brokerName, claims.set(address, claim))
-    this.#byConnection.set(
-      connection,
-      (this.#byConnection.get(connection) ?? new Set<Claim>()).add(claim)
-    )
+    getOrInsert(this.#byConnection, connection, () => new Set()).add(claim)
     return claim
   }
 }

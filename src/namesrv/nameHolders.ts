@@ -41,7 +41,6 @@ export class NameHolders {
   accepted({ brokerName, brokerAddr, brokerId, logId }: Registration): void {
     if (brokerId !== LEADER_ID) return
     this.#holders.delete(brokerName)
-    if (logId === undefined) return
-    this.#holders.set(brokerName, { logId, address: brokerAddr })
+    if (logId !== undefined) this.#holders.set(brokerName, { logId, address: brokerAddr })
   }
 }

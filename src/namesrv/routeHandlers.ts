@@ -18,7 +18,6 @@ import type { NameServerContext, NameServerHandlers } from './context.ts'
 import { groupRecord, setGroupState } from './groupRecords.ts'
 import { ORDER_TOPIC_CONFIG } from './kvTable.ts'
 import {
-  allTopics,
   clusterInfo,
   flaggedTopics,
   hasStaleReports,
@@ -59,13 +58,9 @@ export function routeHandlers(context: NameServerContext): NameServerHandlers {
   const listsEnabled = (): boolean => config.values.enableTopicList
 
   /** RocketMQ's clients get RocketMQ's fields only. */
-  const internal = (
-    client: ClientVersion,
-    listed: Iterable<BrokerData>
-  ): { internalAddrs?: string } => {
-    const internalAddrs = isOwnClient(client) ? internalAddrsOf(table, listed) : undefined
-    return internalAddrs === undefined ? {} : { internalAddrs }
-  }
+  const internal = (client: ClientVersion, listed: Iterable<BrokerData>) => ({
+    internalAddrs: isOwnClient(client) ? internalAddrsOf(table, listed) : undefined
+  })
 
   const route = (request: RequestOf<'GET_ROUTEINFO_BY_TOPIC'>): RemotingCommand => {
     const { topic, leadersOnly = false, canRepeat = false } = request.header
@@ -104,9 +99,8 @@ export function routeHandlers(context: NameServerContext): NameServerHandlers {
 
     GET_BROKER_MEMBER_GROUP(request) {
       const { brokerName, clusterName: cluster } = request.header
-      const brokerAddrs = new Map<number, string>()
-      for (const { brokerId, brokerAddr } of table.groups.get(brokerName)?.members.values() ?? [])
-        brokerAddrs.set(brokerId, brokerAddr)
+      const members = [...(table.groups.get(brokerName)?.members.values() ?? [])]
+      const brokerAddrs = new Map(members.map(({ brokerId, brokerAddr }) => [brokerId, brokerAddr]))
       const brokerMemberGroup = { cluster, brokerName, brokerAddrs }
       return responseTo(request, {}, { brokerMemberGroup })
     },
@@ -161,7 +155,7 @@ export function routeHandlers(context: NameServerContext): NameServerHandlers {
       return responseTo(request, fields, { ...info, ...extension })
     },
     GET_ALL_TOPIC_LIST_FROM_NAMESERVER: () =>
-      list(config.values.enableAllTopicList, () => allTopics(table)),
+      list(config.values.enableAllTopicList, () => ({ topicList: [...table.topics.keys()] })),
     GET_TOPICS_BY_CLUSTER: ({ header }) =>
       list(listsEnabled(), () => topicsOfCluster(table, header.cluster)),
     GET_SYSTEM_TOPIC_LIST_FROM_NS: () => list(true, () => systemTopics(table)),

@@ -150,8 +150,7 @@ function forwarderOf(
 function deadAddressOf({ table, holders }: NameServerContext, brokerName: string): string {
   const former = holders.addressOf(brokerName)
   // Another group that has taken over the address would store this group's keys.
-  const members = [...table.groups.values()].flatMap(each => [...each.members.values()])
-  return former === undefined || members.some(each => each.brokerAddr === former)
+  return former === undefined || table.members.some(each => each.brokerAddr === former)
     ? NO_ADDRESS
     : former
 }
@@ -180,10 +179,6 @@ export function clusterInfo(table: RouteTable): ClusterInfo {
   return info
 }
 
-export function allTopics(table: RouteTable): TopicList {
-  return { topicList: [...table.topics.keys()] }
-}
-
 export function topicsOfCluster(table: RouteTable, cluster: string): TopicList {
   const names = [...(table.clusters.get(cluster) ?? [])]
   return topicsWhere(table, byBroker => names.some(name => byBroker.has(name)))
@@ -195,12 +190,8 @@ export function topicsOfCluster(table: RouteTable, cluster: string): TopicList {
  */
 export function systemTopics(table: RouteTable): TopicList {
   const topicList = [...new Set([...table.clusters.keys(), ...table.groups.keys()])]
-  for (const group of table.groups.values()) {
-    for (const member of group.members.values()) {
-      return { brokerAddr: member.brokerAddr, topicList }
-    }
-  }
-  return { topicList }
+  const [member] = table.members
+  return member === undefined ? { topicList } : { brokerAddr: member.brokerAddr, topicList }
 }
 
 /** Lists the topics that have the `TopicSysFlag` `flag`, and not the one `without`. */

@@ -69,6 +69,11 @@ export class RouteTable {
     return this.topics.size * TOPIC_BYTES + this.#queueDataBytes
   }
 
+  /** The brokers of all groups. */
+  get members(): Member[] {
+    return [...this.groups.values()].flatMap(group => [...group.members.values()])
+  }
+
   /** Returns whether the group has registered its topics, which its followers do not. */
   hasTopicsOf(brokerName: string): boolean {
     return (this.groups.get(brokerName)?.appliedFrom ?? null) !== null
@@ -153,12 +158,7 @@ export class RouteTable {
    * brokers use them.
    */
   expire(nowMs: number): { member: Member; silentMs: number; connection: Connection | null }[] {
-    const silent: Member[] = []
-    for (const group of this.groups.values()) {
-      for (const member of group.members.values()) {
-        if (nowMs - member.seenMs > member.heartbeatTimeoutMs) silent.push(member)
-      }
-    }
+    const silent = this.members.filter(member => nowMs - member.seenMs > member.heartbeatTimeoutMs)
     return silent.map(member => {
       const { connection } = member
       this.#removeMember(member)
@@ -173,9 +173,7 @@ export class RouteTable {
 
   /** Extends every heartbeat deadline by the time for which this process was suspended. */
   extendDeadlines(ms: number): void {
-    for (const group of this.groups.values()) {
-      for (const member of group.members.values()) member.seenMs += ms
-    }
+    for (const member of this.members) member.seenMs += ms
   }
 
   /** Changes the permission of all topics of a broker name. Returns their number. */
@@ -233,29 +231,27 @@ export class RouteTable {
   #rejectionReason(registration: Registration): string | null {
     const { brokerName, brokerAddr, brokerId, version } = registration
     const group = this.groups.get(brokerName)
-    if (group === undefined) {
-      if (this.groups.size >= GROUPS_MAX)
-        return `the limit of ${GROUPS_MAX} broker names is reached`
-    } else {
-      if (group.members.size >= MEMBERS_MAX && !group.members.has(brokerId)) {
-        return `the limit of ${MEMBERS_MAX} brokers of one name is reached`
-      }
-      const leader = group.members.get(LEADER_ID)
-      const term = version.stateVersion
-      const isBehind =
-        term < group.leaderTerm ||
-        (term === group.leaderTerm && (registration.topicChanges ?? 0) < (group.topicChanges ?? 0))
-      if (registration.isRelayed === true && isBehind) return 'the member that relays it is behind'
-      if (brokerId !== LEADER_ID || leader?.brokerAddr === brokerAddr) return null
-      // A group that began empty has low terms, and its followers would keep the old one here.
-      const isOutdated = [...group.members.values()].some(each => each.version.stateVersion > term)
-      if (term < group.leaderTerm && isOutdated)
-        return `it claims id 0 for term ${term}, but term ${group.leaderTerm} has a leader`
-      // A term has one leader, so this is a second broker of the same name. Brokers without terms
-      // replace each other, as in RocketMQ.
-      if (term > 0 && term === group.leaderTerm && leader != null && leader.connection !== null)
-        return `${leader.brokerAddr} has id 0 for term ${term}`
+    if (group === undefined && this.groups.size >= GROUPS_MAX)
+      return `the limit of ${GROUPS_MAX} broker names is reached`
+    if (group === undefined) return null
+    if (group.members.size >= MEMBERS_MAX && !group.members.has(brokerId)) {
+      return `the limit of ${MEMBERS_MAX} brokers of one name is reached`
     }
+    const leader = group.members.get(LEADER_ID)
+    const term = version.stateVersion
+    const isBehind =
+      term < group.leaderTerm ||
+      (term === group.leaderTerm && (registration.topicChanges ?? 0) < (group.topicChanges ?? 0))
+    if (registration.isRelayed === true && isBehind) return 'the member that relays it is behind'
+    if (brokerId !== LEADER_ID || leader?.brokerAddr === brokerAddr) return null
+    // A group that began empty has low terms, and its followers would keep the old one here.
+    const isOutdated = [...group.members.values()].some(each => each.version.stateVersion > term)
+    if (term < group.leaderTerm && isOutdated)
+      return `it claims id 0 for term ${term}, but term ${group.leaderTerm} has a leader`
+    // A term has one leader, so this is a second broker of the same name. Brokers without terms
+    // replace each other, as in RocketMQ.
+    if (term > 0 && term === group.leaderTerm && leader != null && leader.connection !== null)
+      return `${leader.brokerAddr} has id 0 for term ${term}`
     return null
   }
 
@@ -279,8 +275,7 @@ export class RouteTable {
 
   #joinCluster(group: BrokerGroup, clusterName: string): void {
     group.clusterName = clusterName
-    const names = getOrInsert(this.clusters, clusterName, () => new Set())
-    names.add(group.brokerName)
+    getOrInsert(this.clusters, clusterName, () => new Set()).add(group.brokerName)
   }
 
   #leaveCluster(group: BrokerGroup): void {
@@ -299,8 +294,8 @@ export class RouteTable {
     nowMs: number,
     changes: string[]
   ): { previous: Member | null; member: Member } {
-    const { brokerAddr, brokerId } = registration
-    const previous = this.#memberAt(group.brokerName, brokerAddr)
+    const { brokerName, brokerAddr, brokerId, version } = registration
+    const previous = this.#memberAt(brokerName, brokerAddr)
     if (previous !== null && previous.brokerId !== brokerId) {
       group.members.delete(previous.brokerId)
       changes.push(`id ${previous.brokerId} to ${brokerId}`)
@@ -311,27 +306,19 @@ export class RouteTable {
       detach(holder)
       changes.push(`id ${brokerId} taken from ${holder.brokerAddr}`)
     }
-    const member: Member = previous ?? {
-      brokerName: group.brokerName,
+    if (previous !== null && !sameDataVersion(previous.version, version))
+      changes.push('table version')
+    const member: Member = Object.assign(previous ?? { brokerName, brokerAddr, connection: null }, {
       brokerId,
-      brokerAddr,
       haServerAddr: registration.haServerAddr,
-      version: registration.version,
+      version,
       seenMs: nowMs,
-      heartbeatTimeoutMs: BROKER_TIMEOUT_MS,
-      connection: null,
-      filterServers: []
-    }
-    member.brokerId = brokerId
-    member.haServerAddr = registration.haServerAddr
-    if (!sameDataVersion(member.version, registration.version)) changes.push('table version')
-    member.version = registration.version
-    member.seenMs = nowMs
-    member.heartbeatTimeoutMs = registration.heartbeatTimeoutMs ?? BROKER_TIMEOUT_MS
-    member.filterServers = registration.filterServers
+      heartbeatTimeoutMs: registration.heartbeatTimeoutMs ?? BROKER_TIMEOUT_MS,
+      filterServers: registration.filterServers,
+      forwards: registration.forwards,
+      quorum: registration.quorum
+    })
     if (registration.isRelayed !== true) member.internalAddr = registration.internalAddr
-    member.forwards = registration.forwards
-    member.quorum = registration.quorum
     group.members.set(brokerId, member)
     return { previous, member }
   }
@@ -415,10 +402,8 @@ export class RouteTable {
   }
 
   #memberAt(brokerName: string, brokerAddr: string): Member | null {
-    for (const member of this.groups.get(brokerName)?.members.values() ?? []) {
-      if (member.brokerAddr === brokerAddr) return member
-    }
-    return null
+    const members = [...(this.groups.get(brokerName)?.members.values() ?? [])]
+    return members.find(member => member.brokerAddr === brokerAddr) ?? null
   }
 
   #removeMember(member: Member): void {

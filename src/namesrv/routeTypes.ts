@@ -99,10 +99,8 @@ export interface BrokerGroup {
   appliedVersion: DataVersion
 }
 
-export type RegistrationOutcome = 'new' | 'changed' | 'same' | 'refused'
-
 export interface RegistrationResult {
-  readonly outcome: RegistrationOutcome
+  readonly outcome: 'new' | 'changed' | 'same' | 'refused'
   /** Reason of a rejection, or the changes. */
   readonly note: string
   /** Number of new topics that were skipped because the tables are full. */
