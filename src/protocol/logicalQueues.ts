@@ -84,16 +84,13 @@ export function logicalQueuesOf({
   const newestFirst = [...registered.values()].sort((a, b) => b.epoch - a.epoch)
   const newest = newestFirst[0]
   if (newest === undefined) return null
-  const total = Math.max(...newestFirst.filter(sameEpochAs(newest)).map(one => one.totalQueues))
+  const current = newestFirst.filter(({ epoch }) => epoch === newest.epoch)
+  const total = Math.max(...current.map(one => one.totalQueues))
   const groups = Array.from(
     { length: total },
     (_, queueId) => newestFirst.find(({ currIdMap }) => currIdMap.has(queueId))?.bname ?? null
   )
   return { brokerName: logicalBrokerName(newest.scope), groups, registered }
-}
-
-function sameEpochAs(newest: TopicQueueMappingInfo): (one: TopicQueueMappingInfo) => boolean {
-  return ({ epoch }) => epoch === newest.epoch
 }
 
 type MappedTopic = { readonly mapping: QueueMapping }

@@ -32,18 +32,7 @@ export const SystemTopic = {
 } as const
 
 const SYSTEM_PREFIX = 'rmq_sys_'
-const systemTopics: ReadonlySet<string> = new Set([
-  SystemTopic.AUTO_CREATE,
-  SystemTopic.SCHEDULE,
-  SystemTopic.BENCHMARK,
-  SystemTopic.TRANS_HALF,
-  SystemTopic.TRACE,
-  SystemTopic.TRANS_OP_HALF,
-  SystemTopic.TRANS_CHECK_MAX_TIME,
-  SystemTopic.SELF_TEST,
-  SystemTopic.OFFSET_MOVED,
-  SystemTopic.CHECKPOINT
-])
+const systemTopics: ReadonlySet<string> = new Set(Object.values(SystemTopic))
 
 /** Topics that clients may not send to. */
 const notForSending: ReadonlySet<string> = new Set([

@@ -1,5 +1,5 @@
 import { type Bean, bean, parseJson } from '../json/bean.ts'
-import { absent, bad, entriesOf, integer, type JsonCodec, text } from '../json/schema.ts'
+import { bad, entriesOf, integer, type JsonCodec, text } from '../json/schema.ts'
 import type { JsonValue } from '../json/value.ts'
 
 /** One queue of a topic in one broker group. */
@@ -42,7 +42,6 @@ export function queueTableOf<T>(item: JsonCodec<T>): JsonCodec<QueueTable<T>> {
 }
 
 function pairsOf(value: JsonValue | undefined, path: string): [JsonValue, JsonValue][] {
-  if (absent(value)) return []
   if (!Array.isArray(value)) return entriesOf(value, path)
   return value.map((pair): [JsonValue, JsonValue] => {
     if (!Array.isArray(pair) || pair.length !== 2) throw bad(path, 'a list of pairs')

@@ -153,25 +153,21 @@ class PackedReader {
   }
 
   #int(): number {
-    if (this.#at + 4 > this.#bytes.length) throw this.#bad()
-    const value = getInt32(this.#bytes, this.#at)
-    this.#at += 4
-    return value
+    return getInt32(this.#bytes, this.#take(4))
   }
 
   #text(): string {
-    const length = this.#int()
-    if (length < 0 || this.#at + length > this.#bytes.length) throw this.#bad()
-    const value = this.#bytes.toString('utf8', this.#at, this.#at + length)
-    this.#at += length
-    return value
+    const start = this.#take(this.#int())
+    return this.#bytes.toString('utf8', start, this.#at)
   }
 
-  #bad(): ProtocolError {
-    return new ProtocolError(
-      'LMQ_BAD_BODY',
-      `the packed registration ends early at byte ${this.#at}`
-    )
+  /** Skips `length` bytes, and returns the position of the first. */
+  #take(length: number): number {
+    const start = this.#at
+    if (length < 0 || start + length > this.#bytes.length)
+      throw new ProtocolError('LMQ_BAD_BODY', `the packed registration ends early at byte ${start}`)
+    this.#at += length
+    return start
   }
 }
 

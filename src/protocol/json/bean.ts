@@ -112,12 +112,10 @@ export function parseJson(body: Buffer | string | null, name: string): JsonValue
   if (body === null || body.length === 0)
     throw new ProtocolError('LMQ_BAD_BODY', `the body is missing, ${name} was expected`)
   const content = typeof body === 'string' ? body : body.toString('utf8')
-  if (!content.includes('"$ref"')) {
-    try {
-      return JSON.parse(content) as JsonValue
-    } catch {
-      return parseLenientJson(content)
-    }
+  if (content.includes('"$ref"')) return parseLenientJson(content)
+  try {
+    return JSON.parse(content) as JsonValue
+  } catch {
+    return parseLenientJson(content)
   }
-  return parseLenientJson(content)
 }

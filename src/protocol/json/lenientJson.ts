@@ -27,6 +27,16 @@ delete (Plain.prototype as { constructor?: unknown }).constructor
 const PART = { '"': /[^"\\]*/y, "'": /[^'\\]*/y } as const
 type Quote = keyof typeof PART
 
+const ESCAPES: Readonly<Record<string, string>> = {
+  n: '\n',
+  r: '\r',
+  t: '\t',
+  b: '\b',
+  f: '\f',
+  F: '\f',
+  v: '\v'
+}
+
 class Parser {
   sawReference: boolean = false
   readonly #text: string
@@ -106,8 +116,7 @@ class Parser {
     if (word === 'false') return false
     if (word === 'null' || word === 'undefined' || word === 'NaN') return null
     const number = Number(word)
-    if (word === '' || Number.isNaN(number))
-      throw this.#bad(`'${word.slice(0, 20)}' is not a value`)
+    if (Number.isNaN(number)) throw this.#bad(`'${word.slice(0, 20)}' is not a value`)
     return number
   }
 
@@ -138,29 +147,10 @@ class Parser {
   /** Reads an escape. The position is then that of its last character. */
   #escape(): string {
     const character = this.#text[++this.#at]
-    switch (character) {
-      case 'n':
-        return '\n'
-      case 'r':
-        return '\r'
-      case 't':
-        return '\t'
-      case 'b':
-        return '\b'
-      case 'f':
-      case 'F':
-        return '\f'
-      case 'v':
-        return '\v'
-      case 'u':
-        return this.#unit(4)
-      case 'x':
-        return this.#unit(2)
-      case undefined:
-        throw this.#bad('an unterminated string')
-      default:
-        return character
-    }
+    if (character === undefined) throw this.#bad('an unterminated string')
+    if (character === 'u') return this.#unit(4)
+    if (character === 'x') return this.#unit(2)
+    return ESCAPES[character] ?? character
   }
 
   #unit(digits: number): string {

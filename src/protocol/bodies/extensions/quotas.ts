@@ -43,17 +43,11 @@ export const QUOTA_KINDS = Object.keys(limitFields) as readonly QuotaKind[]
 const QuotaLimitsBean: Bean<QuotaLimits> = bean('QuotaLimits', limitFields)
 
 /** @internal */
-export interface QuotaChange {
+export const QuotaChange = bean('QuotaChange', {
   /** Empty for the default quotas. */
-  account: string
-  set: QuotaLimits
-  /** Kinds whose limits are removed. */
-  unset: string[]
-}
-/** @internal */
-export const QuotaChange: Bean<QuotaChange> = bean('QuotaChange', {
   account: text(),
   set: QuotaLimitsBean,
+  /** Kinds whose limits are removed. */
   unset: list(text())
 })
 
