@@ -10,8 +10,7 @@ import {
   type TlsFiles,
   type TlsSettings
 } from '../platform/index.ts'
-import type { Credentials } from '../protocol/index.ts'
-import { isLiteTopicName } from '../protocol/index.ts'
+import { type Credentials, isLiteTopicName } from '../protocol/index.ts'
 import { badArgument } from './errors.ts'
 import { consoleLogger, notifyingLogger } from './loggers.ts'
 

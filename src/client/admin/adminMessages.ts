@@ -104,10 +104,8 @@ export class MessageAdmin extends AdminPart {
     const { brokers } = await new NameServerAdmin(this.instance).clusters()
     for (const broker of brokers.values()) {
       const address = anyAddress(broker)
-      const message =
-        address === null
-          ? null
-          : await this.#view(address, physicalOffset, broker.brokerName).catch(() => null)
+      if (address === null) continue
+      const message = await this.#view(address, physicalOffset, broker.brokerName).catch(() => null)
       // The log of another group has other messages at the same position. RocketMQ's consumers
       // get ids with the member that leads at that time.
       const hosts = [message?.storeHost, ...broker.addresses.values()]

@@ -81,11 +81,7 @@ export class ProcessQueue {
 
   /** Distance between the first and the last offset held. */
   get span(): number {
-    const first = this.#slots[0]
-    const last = this.#slots.at(-1)
-    return first === undefined || last === undefined
-      ? 0
-      : last.message.queueOffset - first.message.queueOffset
+    return (this.lastOffset ?? 0) - (this.firstOffset ?? 0)
   }
 
   get firstOffset(): number | null {

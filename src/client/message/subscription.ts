@@ -19,14 +19,11 @@ export interface Subscription {
 export function tagSubscription(topic: string, expression: string, version: number): Subscription {
   if (typeof expression !== 'string') throw badArgument('a tag expression must be a string')
   const text = expression.trim()
-  const tags = new Set<string>()
-  if (text !== '' && text !== '*') {
-    for (const part of text.split('||')) {
-      if (part.trim() !== '') tags.add(part.trim())
-    }
-    if (tags.size === 0) throw badArgument(`the tag expression "${expression}" names no tag`)
-  }
-  return { topic, expression: text === '' ? '*' : text, expressionType: 'TAG', tags, version }
+  const isAll = text === '' || text === '*'
+  const tags = new Set(isAll ? [] : text.split('||').flatMap(part => part.trim() || []))
+  if (!isAll && tags.size === 0)
+    throw badArgument(`the tag expression "${expression}" names no tag`)
+  return { topic, expression: isAll ? '*' : text, expressionType: 'TAG', tags, version }
 }
 
 /** Creates a subscription by SQL92, which only the broker evaluates. */

@@ -174,14 +174,12 @@ export class DeadLetters {
       message: plain!,
       reason: message.properties.get(DEAD_LETTER_REASON) ?? null,
       stack: message.properties.get(FAILURE_STACK) ?? null,
-      resend: () => this.#resend(group, message),
+      resend: async () => {
+        await resend(this.#instance, this.#sender, { group, message, body: null })
+        await this.#markResolved(group, message)
+      },
       discard: () => this.#markResolved(group, message)
     }
-  }
-
-  async #resend(group: string, message: ReceivedMessage): Promise<void> {
-    await resend(this.#instance, this.#sender, { group, message, body: null })
-    await this.#markResolved(group, message)
   }
 
   /** Commits the offset up to which all of the group's dead letters are resolved. */

@@ -54,7 +54,6 @@ const EVERY: Names<EveryOptions> = {
   shardingKey: true,
   priority: true
 }
-const REQUEST: Names<RequestValueOptions> = { ...VALUE, timeoutMs: true, onProgress: true }
 const WORKER: Names<Omit<ConsumeOptions, 'backoff'>> = {
   group: true,
   retries: true,
@@ -81,8 +80,6 @@ const WORKER: Names<Omit<ConsumeOptions, 'backoff'>> = {
   closeTimeoutMs: true,
   offsetDirectory: true
 }
-const CONSUME: Names<ConsumeOptions> = { ...WORKER, backoff: true }
-const REPLY: Names<ResponseOptions> = { ...WORKER, replySchema: true }
 const CONNECT: Names<ConnectOptions & ConsoleClientOptions> = {
   nameServers: true,
   platform: true,
@@ -117,11 +114,8 @@ const CONNECT: Names<ConnectOptions & ConsoleClientOptions> = {
   newTopicQueues: true,
   signal: true
 }
-const TRANSACTIONAL: Names<TransactionalOptions> = { producerGroup: true }
-const DEAD_LETTERS: Names<DeadLetterOptions> = { all: true }
 const PROGRESS: Names<ProgressOptions> = { group: true }
 const QUEUED: Names<QueuedOptions> = { limit: true, after: true }
-const ABORT: Names<AbortOptions> = { reason: true }
 const PENDING: Names<PendingOptions> = { limit: true, dueFromMs: true, after: true }
 
 /** The options of each call. docs/guides/node/options.md describes them. */
@@ -129,19 +123,19 @@ export const KNOWN = {
   connect: CONNECT,
   send: JOB,
   every: EVERY,
-  consume: CONSUME,
-  respond: REPLY,
-  request: REQUEST,
-  transactional: TRANSACTIONAL,
+  consume: { ...WORKER, backoff: true } satisfies Names<ConsumeOptions>,
+  respond: { ...WORKER, replySchema: true } satisfies Names<ResponseOptions>,
+  request: { ...VALUE, timeoutMs: true, onProgress: true } satisfies Names<RequestValueOptions>,
+  transactional: { producerGroup: true } satisfies Names<TransactionalOptions>,
   'a transaction': TRANSACTIONAL_VALUE,
-  deadLetters: DEAD_LETTERS,
+  deadLetters: { all: true } satisfies Names<DeadLetterOptions>,
   progress: PROGRESS,
   state: PROGRESS,
   delayed: PENDING,
   retrying: PENDING,
   waiting: QUEUED,
   running: QUEUED,
-  abort: ABORT
+  abort: { reason: true } satisfies Names<AbortOptions>
 }
 
 /** Throws BAD_ARGUMENT for an option that `call` does not have. */

@@ -315,12 +315,6 @@ async function requestProgress(
   return { offset, inFlight }
 }
 
-/** Throws BAD_ARGUMENT for an invalid offset. */
-function checkOffset(offset: number): void {
-  if (Number.isSafeInteger(offset) && offset >= 0) return
-  throw badArgument(`an offset must be a non-negative integer, not ${offset}`)
-}
-
 /** UPDATE_CONSUMER_OFFSET (15). Waits for the response. */
 export async function commitOffset(
   instance: Requester,
@@ -328,7 +322,8 @@ export async function commitOffset(
   queue: MessageQueue,
   offset: number
 ): Promise<void> {
-  checkOffset(offset)
+  if (!Number.isSafeInteger(offset) || offset < 0)
+    throw badArgument(`an offset must be a non-negative integer, not ${offset}`)
   const address = await instance.replica(queue.topic, queue.brokerName, queue.queueId)
   await instance.caller.request(
     address,

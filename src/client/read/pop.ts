@@ -415,8 +415,7 @@ export async function changeInvisibleTime(
       clientId,
       ...failure,
       bname: brokerName
-    },
-    {}
+    }
   )
   // An orderly message that was acknowledged meanwhile has no new handle.
   if (response.header.popTime === undefined) return handle

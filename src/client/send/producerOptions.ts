@@ -1,8 +1,7 @@
 import { resolveGroup } from '../cluster/namespace.ts'
 import { badArgument } from '../errors.ts'
 import { compressorOf } from '../message/compression.ts'
-import type { ClientOptions } from '../options.ts'
-import { checkOptions, integer, positive } from '../options.ts'
+import { type ClientOptions, checkOptions, integer, positive } from '../options.ts'
 
 const MIB = 1_048_576
 

@@ -357,24 +357,18 @@ export function roundRobin(start: number, faults: LatencyFaults | null = null): 
 }
 
 /** Always chooses this queue, wherever its leader is. Rejects while the topic has no such queue. */
-export function fixedQueue(target: MessageQueue): QueueChoice {
-  const { topic, brokerName, queueId } = target
+export function fixedQueue({ topic, brokerName, queueId }: MessageQueue): QueueChoice {
   return queues => {
     const queue = queues.find(
       q => q.queueId === queueId && q.brokerName === brokerName && q.topic === topic
     )
-    if (queue === undefined && queues.some(q => q.brokerName === target.brokerName)) {
-      throw badArgument(
-        `${target.topic} has no queue ${target.queueId} at ${target.brokerName} that can be written to`
-      )
-    }
-    if (queue === undefined) {
-      throw new ClientError(
-        'NO_LEADER',
-        `the queue ${target.queueId} of ${target.topic} at ${target.brokerName} cannot be written to at present`
-      )
-    }
-    return queue
+    if (queue !== undefined) return queue
+    if (queues.some(q => q.brokerName === brokerName))
+      throw badArgument(`${topic} has no queue ${queueId} at ${brokerName} that can be written to`)
+    throw new ClientError(
+      'NO_LEADER',
+      `the queue ${queueId} of ${topic} at ${brokerName} cannot be written to at present`
+    )
   }
 }
 

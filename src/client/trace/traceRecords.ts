@@ -19,11 +19,15 @@ export interface TracedMessage {
   readonly keys: string | null
 }
 
-export interface PublishTrace extends TracedMessage {
-  /** Start of the attempt, ms since 1970. */
+interface TraceOrigin {
   readonly timeMs: number
   readonly region: string
   readonly group: string
+}
+
+export interface PublishTrace extends TraceOrigin, TracedMessage {
+  /** Start of the attempt, ms since 1970. */
+  readonly timeMs: number
   /** `host:port` of the broker. */
   readonly storeHost: string
   /** Size as sent, after compression. */
@@ -53,10 +57,7 @@ export function publishRecord(trace: PublishTrace): string {
   )
 }
 
-export interface ConsumeTrace {
-  readonly timeMs: number
-  readonly region: string
-  readonly group: string
+export interface ConsumeTrace extends TraceOrigin {
   /** Identifies the records before and after the same call. */
   readonly requestId: string
 }
@@ -97,10 +98,7 @@ export function afterConsumeRecord(
   )
 }
 
-export interface EndTransactionTrace extends TracedMessage {
-  readonly timeMs: number
-  readonly region: string
-  readonly group: string
+export interface EndTransactionTrace extends TraceOrigin, TracedMessage {
   readonly storeHost: string
   readonly transactionId: string
   readonly verdict: 'COMMIT_MESSAGE' | 'ROLLBACK_MESSAGE' | 'UNKNOW'
@@ -125,12 +123,7 @@ export function endTransactionRecord(trace: EndTransactionTrace): string {
   )
 }
 
-export interface RecallTrace {
-  readonly timeMs: number
-  readonly region: string
-  readonly group: string
-  readonly topic: string
-  readonly messageId: string
+export interface RecallTrace extends TraceOrigin, Pick<TracedMessage, 'topic' | 'messageId'> {
   readonly success: boolean
 }
 

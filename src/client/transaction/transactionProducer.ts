@@ -20,6 +20,7 @@ import { Producer } from '../send/producer.ts'
 import type { ProducerOptions } from '../send/producerOptions.ts'
 import type { SendOptions } from '../send/producerParts.ts'
 import type { SendResult } from '../send/sendRequest.ts'
+import type { TracedMessage } from '../trace/traceRecords.ts'
 
 /** How long END_TRANSACTION is retried without a leader, ms. After that, the broker checks back. */
 const END_WITHIN_MS = 5_000
@@ -74,14 +75,10 @@ export interface TransactionResult extends SendResult {
 
 type CheckFields = RequestOf<'CHECK_TRANSACTION_STATE'>['header']
 
-interface EndRequest {
-  readonly topic: string
-  readonly tags: string | null
-  readonly keys: string | null
+interface EndRequest extends TracedMessage {
   readonly region: string | null
   readonly halfQueueOffset: number
   readonly commitLogOffset: number
-  readonly messageId: string
   readonly transactionId: string | null
   readonly fromCheck: boolean
 }
@@ -335,15 +332,11 @@ export class TransactionProducer extends Producer {
 
   #trace(verdict: 'commit' | 'rollback', end: EndRequest, storeHost: string): void {
     this.tracer?.ended({
+      ...end,
       topic: this.instance.namespace.plain(end.topic),
-      messageId: end.messageId,
-      tags: end.tags,
-      keys: end.keys,
-      region: end.region,
       storeHost,
       transactionId: end.transactionId ?? end.messageId,
-      verdict: verdict === 'commit' ? 'COMMIT_MESSAGE' : 'ROLLBACK_MESSAGE',
-      fromCheck: end.fromCheck
+      verdict: verdict === 'commit' ? 'COMMIT_MESSAGE' : 'ROLLBACK_MESSAGE'
     })
   }
 }

@@ -31,7 +31,7 @@ export abstract class HeldMessages<Item> {
   protected reserved = 0
   protected isStopped: boolean = false
   protected isPaused: boolean = false
-  #onCapacity: (() => void)[] = []
+  readonly #onCapacity: (() => void)[] = []
   /** Callbacks that wait for the end of the tick, or for the last handler. */
   #onGathered: (() => void)[] = []
   #onIdle = (): void => {}
@@ -135,8 +135,6 @@ export abstract class HeldMessages<Item> {
   protected wake(): void {
     if (this.occupied === 0) this.#endGathering()
     if (this.#onCapacity.length === 0) return
-    const waiting = this.#onCapacity
-    this.#onCapacity = []
-    for (const wake of waiting) wake()
+    for (const wake of this.#onCapacity.splice(0)) wake()
   }
 }

@@ -39,7 +39,7 @@ export class LeaseAhead implements Steps {
   /** Jobs whose step is in flight, or was stored in this tick. */
   readonly #stepping = new Set<Job>()
   /** Jobs whose step was stored in this tick. */
-  #stored: Job[] = []
+  readonly #stored: Job[] = []
   #endWithSteps: boolean = false
 
   constructor({ instance, options }: ConsumerGroup, host: LeaseAheadHost) {
@@ -95,8 +95,7 @@ export class LeaseAhead implements Steps {
   }
 
   #checkStored(): void {
-    const stored = this.#stored
-    this.#stored = []
+    const stored = this.#stored.splice(0)
     if (stored.some(this.#host.has)) this.#endWithSteps = false
     else if (stored.length >= SAMPLE_JOBS_MIN) this.#endWithSteps = true
     for (const job of stored) this.#stepping.delete(job)
