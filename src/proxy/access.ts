@@ -62,14 +62,10 @@ export class ProxyAccess {
       await (pass?.rejection(permission) ?? brokers.rejection(claimedIdentityOf(call), permission))
     )
     // Unsigned calls pass if brokers trust the address or have no access control.
-    if (call.authorization !== '' && !brokers.ignoresSignatures)
-      rejectIf(
-        dateProblem(
-          call.dateTime,
-          !isUtcOnly && grpcDialectOf(call).signsLocalTime === true,
-          clock.wallMs()
-        )
-      )
+    if (call.authorization !== '' && !brokers.ignoresSignatures) {
+      const isLocal = !isUtcOnly && grpcDialectOf(call).signsLocalTime === true
+      rejectIf(dateProblem(call.dateTime, isLocal, clock.wallMs()))
+    }
     this.checkOwner(call)
     const overQuota = this.#o.admission.identify(call.connection, userOf(call))
     if (overQuota !== null) throw new CallRejection(Code.TOO_MANY_REQUESTS, overQuota)

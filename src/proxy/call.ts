@@ -76,14 +76,11 @@ export class Call {
 
   /** Aborted when the client no longer awaits the response. */
   get gone(): AbortSignal {
-    this.#signal ??= signalOf(this.#grpc)
+    if (this.#signal !== null) return this.#signal
+    const controller = new AbortController()
+    this.#signal = controller.signal
+    if (this.#grpc.isOver) controller.abort()
+    else this.#grpc.onceClosed(() => controller.abort())
     return this.#signal
   }
-}
-
-function signalOf(grpc: GrpcCall): AbortSignal {
-  const controller = new AbortController()
-  if (grpc.isOver) controller.abort()
-  else grpc.onceClosed(() => controller.abort())
-  return controller.signal
 }

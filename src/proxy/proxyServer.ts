@@ -11,15 +11,14 @@ import {
 import { serverLimitsOn } from '../remoting/index.ts'
 import { ProxyAccess } from './access.ts'
 import { Clients, type ClientsListener } from './clients/clients.ts'
-import type { ProxyContext } from './context.ts'
 import { GrpcServer } from './grpc/grpcServer.ts'
-import { LiteSubscriptions } from './lite/liteSubscriptions.ts'
+import { liteSyncHandler, relayLiteNotices, unsubscribeLite } from './lite/liteSubscriptions.ts'
 import { Metadata } from './metadata.ts'
 import { Receiving } from './receive/receiving.ts'
 import { Relays } from './receive/relays.ts'
 import { RemotingProxy } from './remoting/remotingProxy.ts'
 import { Reconnects } from './routes/reconnects.ts'
-import { Routes } from './routes/routes.ts'
+import { routeHandlers } from './routes/routes.ts'
 import { Sending } from './send/sending.ts'
 import { ProxyTransactions } from './send/transactions.ts'
 import { implementation } from './service.ts'
@@ -51,7 +50,7 @@ export interface ProxyServerOptions extends GatewayOptions<ProxySettings> {
 export class ProxyServer {
   readonly memory: MemoryBudget
   readonly #options: ProxyServerOptions
-  readonly #context: ProxyContext
+  readonly #clients: Clients
   readonly #client: ClientInstance
   readonly #sending: Sending
   readonly #receiving: Receiving
@@ -108,36 +107,30 @@ export class ProxyServer {
       opened: client => {
         transactions.opened(client)
         relays.opened(client)
-        lite.opened(client)
+        relayLiteNotices(client)
       },
       responded: (client, command) => relays.responded(client, command),
       closed: (client, hasEnded) => {
         relays.closed(client)
         receiving.closed(client)
-        if (hasEnded) void lite.closed(client)
+        if (hasEnded) void unsubscribeLite(backend, client)
       }
     }
-    const clients: Clients = new Clients(
-      resolved,
-      { settings, backend, metadata },
-      listener,
-      access
-    )
-    this.#context = { settings, backend, metadata, clients }
-    const receiving = new Receiving(this.#context)
+    const shared = { settings, backend, metadata }
+    const clients: Clients = new Clients(resolved, shared, listener, access)
+    this.#clients = clients
+    const context = { ...shared, clients }
+    const receiving = new Receiving(context)
     this.#receiving = receiving
     const relays = new Relays(backend, metadata)
-    const lite = new LiteSubscriptions(this.#context)
     const reconnects = new Reconnects(platform.clock, clients)
-    const routes = new Routes(this.#context, reconnects)
-    const transactions = new ProxyTransactions(this.#context)
-    this.#sending = new Sending(this.#context)
+    const transactions = new ProxyTransactions(context)
+    this.#sending = new Sending(context)
     this.#server = new GrpcServer(
       platform,
       implementation(
         {
-          QueryRoute: routes.QueryRoute,
-          QueryAssignment: routes.QueryAssignment,
+          ...routeHandlers(context, reconnects),
           SendMessage: this.#sending.SendMessage,
           RecallMessage: this.#sending.RecallMessage,
           EndTransaction: transactions.EndTransaction,
@@ -145,7 +138,7 @@ export class ProxyServer {
           AckMessage: receiving.AckMessage,
           ChangeInvisibleDuration: receiving.ChangeInvisibleDuration,
           ForwardMessageToDeadLetterQueue: receiving.ForwardMessageToDeadLetterQueue,
-          SyncLiteSubscription: lite.SyncLiteSubscription,
+          SyncLiteSubscription: liteSyncHandler(context),
           Telemetry: (stream, call) => clients.handleTelemetry(stream, call),
           Heartbeat: async ({ clientType }, call) => {
             reconnects.recordHeartbeat(call, clientType)
@@ -205,12 +198,11 @@ export class ProxyServer {
    * another proxy.
    */
   async stop(): Promise<void> {
-    const { clients } = this.#context
     this.#expiring?.cancel()
     this.#reporting?.cancel()
     this.#receiving.close()
     const stopped = this.#server.stop(STOP_GRACE_MS)
-    await clients.close()
+    await this.#clients.close()
     await Promise.all([stopped, this.#remoting.stop()])
     this.#sending.close()
     this.#check.close()

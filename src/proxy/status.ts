@@ -57,32 +57,23 @@ const BY_RESPONSE = new Map<number, Code>([
   [ResponseCode.LITE_SUBSCRIPTION_QUOTA_EXCEEDED, Code.LITE_SUBSCRIPTION_QUOTA_EXCEEDED]
 ])
 
+const BY_ERROR: Partial<Record<ClientError['code'], Code>> = {
+  TIMEOUT: Code.PROXY_TIMEOUT,
+  NO_ROUTE: Code.TOPIC_NOT_FOUND,
+  NO_LEADER: Code.HA_NOT_AVAILABLE,
+  MOVED: Code.HA_NOT_AVAILABLE,
+  TOO_MANY_IN_FLIGHT: Code.TOO_MANY_REQUESTS
+}
+
 /** Converts a backend failure to a status (`ResponseBuilder`). */
 export function failureStatus(error: unknown): StatusDraft {
   if (error instanceof CallRejection) return { code: error.code, message: error.message }
-  const message = reasonOf(error)
-  return {
-    code: error instanceof ClientError ? codeOf(error) : Code.INTERNAL_SERVER_ERROR,
-    message
-  }
+  const code = error instanceof ClientError ? codeOf(error) : undefined
+  return { code: code ?? Code.INTERNAL_SERVER_ERROR, message: reasonOf(error) }
 }
 
-function codeOf(error: ClientError): Code {
+function codeOf({ code, message, responseCode }: ClientError): Code | undefined {
   // The status must not depend on whether the proxy or the broker sees a revocation first.
-  if (error.message.includes(USER_DENIED)) return Code.UNAUTHORIZED
-  switch (error.code) {
-    case 'REFUSED':
-      return BY_RESPONSE.get(error.responseCode ?? -1) ?? Code.INTERNAL_SERVER_ERROR
-    case 'TIMEOUT':
-      return Code.PROXY_TIMEOUT
-    case 'NO_ROUTE':
-      return Code.TOPIC_NOT_FOUND
-    case 'NO_LEADER':
-    case 'MOVED':
-      return Code.HA_NOT_AVAILABLE
-    case 'TOO_MANY_IN_FLIGHT':
-      return Code.TOO_MANY_REQUESTS
-    default:
-      return Code.INTERNAL_SERVER_ERROR
-  }
+  if (message.includes(USER_DENIED)) return Code.UNAUTHORIZED
+  return code === 'REFUSED' ? BY_RESPONSE.get(responseCode ?? -1) : BY_ERROR[code]
 }

@@ -87,9 +87,8 @@ export function profileAfter(
   const { topic, expression } = subscription
   const present = known?.subscriptions ?? []
   if (present.some(each => each.topic === topic && each.expression === expression)) return known!
-  const subscriptions = [...present.filter(each => each.topic !== topic), subscription].slice(
-    -TOPICS_MAX
-  )
+  const others = present.filter(each => each.topic !== topic)
+  const subscriptions = [...others, subscription].slice(-TOPICS_MAX)
   return {
     ...(known ?? { ...kind, requestTimeoutMs: REQUEST_TIMEOUT_MS }),
     topics: subscriptions.map(each => each.topic),

@@ -40,6 +40,7 @@ export function consumerSettings(
   clientSettings: Settings,
   group: SubscriptionGroupConfig
 ): SettingsDraft {
+  const lite = { liteSubscriptionQuota: liteQuotaOf(group), maxLiteTopicSize: LITE_TOPIC_BYTES_MAX }
   return {
     ...clientSettings,
     backoffPolicy: retryPolicyFor(clientSettings, group),
@@ -48,12 +49,7 @@ export function consumerSettings(
       fifo: group.consumeMessageOrderly,
       receiveBatchSize: RECEIVE_BATCH,
       longPollingTimeout: timeOf(LONG_POLLING_MS),
-      ...(liteParentOf(group) === null
-        ? {}
-        : {
-            liteSubscriptionQuota: liteQuotaOf(group),
-            maxLiteTopicSize: LITE_TOPIC_BYTES_MAX
-          })
+      ...(liteParentOf(group) === null ? {} : lite)
     },
     metric: NO_METRICS
   }

@@ -1,4 +1,5 @@
 import {
+  type Backend,
   changeLiteSubscription,
   LEADER_WITHIN_MS,
   type Requester,
@@ -23,15 +24,10 @@ const QUOTA_GRACE = 300
 
 type Request = Read<UnaryCalls['SyncLiteSubscription'][0]>
 
-/** Passes clients' subscriptions to lite topics on to the brokers, and brokers' notices back. */
-export class LiteSubscriptions {
-  readonly #context: ProxyContext
-
-  constructor(context: ProxyContext) {
-    this.#context = context
-  }
-
-  readonly SyncLiteSubscription: UnaryHandler<'SyncLiteSubscription'> = async (request, call) => {
+/** Passes clients' subscriptions to lite topics on to the brokers. */
+export function liteSyncHandler(context: ProxyContext): UnaryHandler<'SyncLiteSubscription'> {
+  const { backend, clients, metadata } = context
+  return async (request, call) => {
     const topic = topicOf(request.topic)
     const group = groupOf(request.group)
     const { liteTopicSet } = request
@@ -39,7 +35,7 @@ export class LiteSubscriptions {
     if (action === undefined)
       throw new CallRejection(Code.BAD_REQUEST, `unknown LiteSubscriptionAction: ${request.action}`)
     if (action === 'PARTIAL_ADD') for (const name of liteTopicSet) checkLiteTopic(name)
-    const settings = await this.#context.metadata.group(group)
+    const settings = await metadata.group(group)
     checkParent(group, liteParentOf(settings), topic)
     const quota = liteQuotaOf(settings)
     if (quota >= 0 && liteTopicSet.length > quota + QUOTA_GRACE)
@@ -47,7 +43,6 @@ export class LiteSubscriptions {
         Code.LITE_SUBSCRIPTION_QUOTA_EXCEEDED,
         `lite subscription quota exceeded ${quota}`
       )
-    const { backend, clients } = this.#context
     if ((await backend.routes.get(topic)) === null) throw noRoute(topic)
     const subscription = tagSubscription(topic, '*', Math.round(backend.platform.clock.wallMs()))
     const shown = { group, subscription, isLite: true, isPush: false }
@@ -61,39 +56,37 @@ export class LiteSubscriptions {
     })
     return { status: OK }
   }
+}
 
-  /** Brokers reach a client through its own connections. */
-  opened(client: ProxyClient): void {
-    if (client.consumer === null) return
-    client.instance.caller.onRequest(RequestCode.NOTIFY_UNSUBSCRIBE_LITE, command => {
-      const { liteTopic = '' } = command.header
-      client.command({ notifyUnsubscribeLiteCommand: { liteTopic } })
-      return null
-    })
-  }
+/** Passes brokers' notices back. Brokers reach a client through its own connections. */
+export function relayLiteNotices(client: ProxyClient): void {
+  if (client.consumer === null) return
+  client.instance.caller.onRequest(RequestCode.NOTIFY_UNSUBSCRIBE_LITE, command => {
+    const { liteTopic = '' } = command.header
+    client.command({ notifyUnsubscribeLiteCommand: { liteTopic } })
+    return null
+  })
+}
 
-  /** Ends the subscriptions of a client that terminates. */
-  async closed(client: ProxyClient): Promise<void> {
-    const { consumer } = client
-    const topic = consumer?.topics[0]
-    if (consumer?.isLite !== true || topic === undefined) return
-    const backend = this.#context.backend.actingFor(client.user)
-    const change = LiteSubscription.of({
-      action: 'COMPLETE_REMOVE',
-      clientId: client.id,
-      group: consumer.group,
-      topic
-    })
-    await notifyBrokers(backend, topic, LEADER_WITHIN_MS, change).catch(error =>
-      backend.logger.warn(
-        'LMQ6002: Ending lite subscriptions failed, they expire after three minutes',
-        {
-          clientId: client.id,
-          reason: reasonOf(error)
-        }
-      )
+/** Ends the subscriptions of a client that terminates. */
+export async function unsubscribeLite(shared: Backend, client: ProxyClient): Promise<void> {
+  const { consumer } = client
+  const topic = consumer?.topics[0]
+  if (consumer?.isLite !== true || topic === undefined) return
+  const backend = shared.actingFor(client.user)
+  const change = LiteSubscription.of({
+    action: 'COMPLETE_REMOVE',
+    clientId: client.id,
+    group: consumer.group,
+    topic
+  })
+  await notifyBrokers(backend, topic, LEADER_WITHIN_MS, change).catch(error => {
+    const fields = { clientId: client.id, reason: reasonOf(error) }
+    backend.logger.warn(
+      'LMQ6002: Ending lite subscriptions failed, they expire after three minutes',
+      fields
     )
-  }
+  })
 }
 
 async function notifyBrokers(

@@ -72,14 +72,9 @@ export class Deliveries {
     how: { withinMs?: number; keepsHandle?: boolean; suspends?: boolean } = {}
   ): Promise<string> {
     const { withinMs = LEADER_WITHIN_MS, ...more } = how
+    const message = { topic, handle, liteTopic }
     const changed = await this.#request(topic, brokerName, withinMs, () =>
-      changeInvisibleTime(
-        this.#backend.actingFor(user),
-        group,
-        { topic, handle, liteTopic },
-        invisibleMs,
-        more
-      )
+      changeInvisibleTime(this.#backend.actingFor(user), group, message, invisibleMs, more)
     )
     return receiptText(changed, commitLogOffset, null, liteTopic)
   }

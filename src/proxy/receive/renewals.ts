@@ -202,16 +202,12 @@ export class Renewals {
       const { lease, receipt } = this.#releasable.pop()!
       const { group, topic, user } = lease.delivery
       await lease.renewing
-      await hide({ group, topic, user }, { ...receipt, handle: lease.handle }, RELEASED_MS).catch(
-        error =>
-          logger.warn(
-            'LMQ6008: Releasing a message failed, it is redelivered when its invisible time expires',
-            {
-              group,
-              topic,
-              reason: reasonOf(error)
-            }
-          )
+      const current = { ...receipt, handle: lease.handle }
+      await hide({ group, topic, user }, current, RELEASED_MS).catch(error =>
+        logger.warn(
+          'LMQ6008: Releasing a message failed, it is redelivered when its invisible time expires',
+          { group, topic, reason: reasonOf(error) }
+        )
       )
     }
     this.#releasers--

@@ -1,4 +1,4 @@
-import type { Clock } from '../../platform/index.ts'
+import { type Clock, getOrInsert } from '../../platform/index.ts'
 
 /** How long a broker group is polled while the client may never name another, ms. */
 const ROUND_MS = 500
@@ -68,8 +68,6 @@ export class Rotation {
   }
 
   #source(name: string): Source {
-    const source = this.#sources.get(name) ?? { round: 0, probeMs: 0, hasMessages: false }
-    this.#sources.set(name, source)
-    return source
+    return getOrInsert(this.#sources, name, () => ({ round: 0, probeMs: 0, hasMessages: false }))
   }
 }

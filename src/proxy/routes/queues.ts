@@ -39,19 +39,17 @@ export function queuesOf(
   type: TopicType,
   endpoints: EndpointsDraft
 ): QueueDraft[] {
-  const queues: QueueDraft[] = []
   // Further entries of a group only repeat its write queues.
   const groups = new Map(route.queues.toReversed().map(data => [data.brokerName, data]))
   for (const { brokerName, count } of orderedGroups(route.orderConf ?? ''))
     if (!groups.has(brokerName))
       groups.set(brokerName, { ...WRITE_ONLY, brokerName, writeQueueNums: count })
-  for (const data of [...groups.values()].sort((a, b) => compareText(a.brokerName, b.brokerName))) {
+  const sorted = [...groups.values()].sort((a, b) => compareText(a.brokerName, b.brokerName))
+  return sorted.flatMap(data => {
     const broker = { name: data.brokerName, id: 0, endpoints }
-    permissionsOf(data).forEach((permission, id) => {
-      queues.push({ topic, id, permission, broker, acceptMessageTypes: acceptedBy(type) })
-    })
-  }
-  return queues
+    const queue = { topic, broker, acceptMessageTypes: acceptedBy(type) }
+    return permissionsOf(data).map((permission, id) => ({ ...queue, id, permission }))
+  })
 }
 
 /** Returns the permission of each queue: readable and writable ones first. */

@@ -54,10 +54,8 @@ export function checkMessage(message: Message, nowMs: number, limits: MessageLim
   if (tag !== '') checkText(tag, 'tag', Code.ILLEGAL_MESSAGE_TAG)
   if (tag.includes('|')) throw new CallRejection(Code.ILLEGAL_MESSAGE_TAG, 'a tag cannot contain |')
   for (const key of keys) if (key !== '') checkText(key, 'key', Code.ILLEGAL_MESSAGE_KEY)
-  const bytes = [...names.flat(), tag, ...keys].reduce(
-    (sum, text) => sum + Buffer.byteLength(text),
-    0
-  )
+  let bytes = 0
+  for (const text of [...names.flat(), tag, ...keys]) bytes += Buffer.byteLength(text)
   if (isAbove(bytes, limits.maxUserPropertySize))
     throw new CallRejection(
       Code.MESSAGE_PROPERTIES_TOO_LARGE,
