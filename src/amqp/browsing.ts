@@ -73,15 +73,13 @@ export class BrowsingOrigin implements Origin {
       queryProgress(this.#requester, this.#group, queue)
     )
     if (progress === null && !startsWithoutOffset) return null
-    const offset =
-      progress?.offset ?? (await this.#boundaryOffset(queue, RequestCode.GET_MIN_OFFSET))
+    const boundary = (code: Parameters<typeof queryBoundaryOffset>[1]): Promise<number> =>
+      this.#withRetries(() => queryBoundaryOffset(this.#requester, code, queue))
+    const offset = progress?.offset ?? (await boundary(RequestCode.GET_MIN_OFFSET))
     const ranges = (progress?.inFlight ?? [])
       .filter(([first]) => first! < offset)
       .map(([first, end]) => ({ first: first!, end: Math.min(end!, offset) }))
-    ranges.push({
-      first: offset,
-      end: await this.#boundaryOffset(queue, RequestCode.GET_MAX_OFFSET)
-    })
+    ranges.push({ first: offset, end: await boundary(RequestCode.GET_MAX_OFFSET) })
     return { read: ({ reserve }) => this.#read(queue, ranges, reserve?.(MESSAGES_PER_PULL)) }
   }
 
@@ -109,13 +107,6 @@ export class BrowsingOrigin implements Origin {
     // A topic that was deleted and recreated ends earlier.
     range.first = nextOffset > first ? nextOffset : end
     return messages.filter(({ queueOffset }) => queueOffset < end)
-  }
-
-  #boundaryOffset(
-    queue: MessageQueue,
-    code: Parameters<typeof queryBoundaryOffset>[1]
-  ): Promise<number> {
-    return this.#withRetries(() => queryBoundaryOffset(this.#requester, code, queue))
   }
 
   #withRetries<T>(call: () => Promise<T>): Promise<T> {

@@ -300,11 +300,8 @@ export class ClientConnection {
       ...capabilitiesOf(source?.capabilities ?? null),
       ...capabilitiesOf(sender.desired_capabilities)
     ]
-    const key = subscriptionKey(
-      sender.local.attach.name,
-      this.#connection.container_id,
-      capabilities
-    )
+    const { name } = sender.local.attach
+    const key = subscriptionKey(name, this.#connection.container_id, capabilities)
     if (source === null) {
       await this.#attachForUnsubscribe(sender, key)
       return
@@ -392,11 +389,8 @@ export class ClientConnection {
     // A group reads the whole RocketMQ topic, with the temporary destinations of all users.
     if (tag !== null)
       throw new LinkError('a temporary topic has no named subscriptions', NOT_ALLOWED)
-    const taken = await this.#context.subscriptions.join(
-      key,
-      { topic: rocketTopic, selector, user: this.#access.user },
-      isDurable
-    )
+    const definition = { topic: rocketTopic, selector, user: this.#access.user }
+    const taken = await this.#context.subscriptions.join(key, definition, isDurable)
     if (!isShared && taken.feed.consumers.size > 0) {
       taken.leave(true)
       throw inUseError(`the subscription ${sender.local.attach.name} has a consumer`)

@@ -190,13 +190,8 @@ class Parser {
       else if (!this.#take('+')) break
     }
     const operand = this.#primary()
-    return isNegative
-      ? arithmetic(
-          operand,
-          () => -1,
-          (x, y) => x * y
-        )
-      : operand
+    const minusOne: Expression = () => -1
+    return isNegative ? arithmetic(operand, minusOne, (x, y) => x * y) : operand
   }
 
   #primary(): Expression {

@@ -132,10 +132,8 @@ export class Subscriptions {
     const usedKey = isDurable ? key : JSON.stringify([key, definition.user])
     const used = this.#used.get(usedKey) ?? { definition, consumers: 0 }
     if (used.definition.user !== definition.user) throw otherUserError()
-    if (
-      used.definition.topic !== definition.topic ||
-      used.definition.selector !== definition.selector
-    )
+    const { topic, selector } = used.definition
+    if (topic !== definition.topic || selector !== definition.selector)
       throw inUseError('the subscription has consumers with another topic or selector')
     this.#used.set(usedKey, used)
     used.consumers += 1
