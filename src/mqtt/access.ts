@@ -69,11 +69,8 @@ export class Access {
   async mayReplace({ name, claimant }: Account, user: string): Promise<boolean> {
     // Sessions without a user predate access control.
     if (this.#check === null || claimant === null || user === '' || user === name) return true
-    return (
-      (await this.#check.rejection(claimant, {
-        kind: rules["connect with another user's client id"]
-      })) === null
-    )
+    const kind = rules["connect with another user's client id"]
+    return (await this.#check.rejection(claimant, { kind })) === null
   }
 
   /** Resolves to whether the client's session may outlive its connection. */

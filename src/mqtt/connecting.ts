@@ -68,14 +68,8 @@ export async function connect(
   const keepAlive = keepAliveOf(packet, settings.keepAliveMaxSeconds)
   const requested = Math.min(expiryOf(packet), settings.sessionExpiryMaxSeconds)
   const expirySeconds = requested > 0 && (await access.mayPersist(account)) ? requested : 0
-  const sessionRequest = {
-    clientId,
-    account,
-    address,
-    clean: packet.clean !== false,
-    expirySeconds,
-    will
-  }
+  const clean = packet.clean !== false
+  const sessionRequest = { clientId, account, address, clean, expirySeconds, will }
   if (!(await sessions.hasCapacityFor(sessionRequest))) return reject(Reason.QUOTA_EXCEEDED)
   // The previous connection of a reconnecting client may not have timed out yet.
   const isReconnect = sessions.isConnected(clientId, account.name)

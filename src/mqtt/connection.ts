@@ -51,7 +51,7 @@ export interface PacketHandler {
 /** Flushes the output of all connections once per event loop tick. */
 export class OutputFlusher {
   readonly #clock: Clock
-  #connections: MqttConnection[] = []
+  readonly #connections: MqttConnection[] = []
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -60,9 +60,7 @@ export class OutputFlusher {
   add(connection: MqttConnection): void {
     if (this.#connections.push(connection) > 1) return
     this.#clock.atTickEnd(() => {
-      const connections = this.#connections
-      this.#connections = []
-      for (const each of connections) each.flush()
+      for (const each of this.#connections.splice(0)) each.flush()
     })
   }
 }

@@ -70,8 +70,7 @@ export class Publisher {
     const { routes } = this.#host.backend
     if (routes.known(rocketTopic) !== null || this.#missing.has(rocketTopic)) return null
     return routes.get(rocketTopic).then(route => {
-      if (route !== null) return
-      this.#missing.set(rocketTopic, true)
+      if (route === null) this.#missing.set(rocketTopic, true)
     })
   }
 

@@ -175,11 +175,10 @@ export class CatchUp<Reader> {
   #earliest(readers: Iterable<Reader> = this.served): ReadonlyMap<LaggingQueue<Reader>, number> {
     const earliest = new Map<LaggingQueue<Reader>, number>()
     for (const reader of readers)
-      for (const source of this.#sources.get(reader)!)
-        earliest.set(
-          source,
-          Math.min(earliest.get(source) ?? source.position, source.positionOf(reader))
-        )
+      for (const source of this.#sources.get(reader)!) {
+        const known = earliest.get(source) ?? source.position
+        earliest.set(source, Math.min(known, source.positionOf(reader)))
+      }
     return earliest
   }
 
@@ -312,12 +311,8 @@ function evictLatest<Queue>(parts: Map<Queue, Part>, bytesMax: number): void {
     const at = part.messages.findIndex(message => message.commitLogOffset > last)
     if (at < 0) continue
     const { queueOffset: nextOffset, commitLogOffset: evictedPosition } = part.messages[at]!
-    parts.set(source, {
-      ...part,
-      messages: part.messages.slice(0, at),
-      nextOffset,
-      evictedPosition
-    })
+    const messages = part.messages.slice(0, at)
+    parts.set(source, { ...part, messages, nextOffset, evictedPosition })
   }
 }
 

@@ -102,14 +102,12 @@ export class RetainedScans {
   }
 
   #begin(filter: string, since: number, isStarted: boolean): void {
-    for (const brokerName of new Set(this.#topics.retainedOf(filter).flatMap(each => each.groups)))
+    const groups = new Set(this.#topics.retainedOf(filter).flatMap(each => each.groups))
+    for (const brokerName of groups) {
+      const position = { filter, brokerName, topic: '' }
       if (!this.#topics.isGone(brokerName))
-        this.#scans.push({
-          position: { filter, brokerName, topic: '' },
-          since,
-          isStarted,
-          prefetched: null
-        })
+        this.#scans.push({ position, since, isStarted, prefetched: null })
+    }
   }
 
   /** Reads all groups again, because the values of one that is gone may be in any of them. */

@@ -103,11 +103,8 @@ export class SharedSubscriptions {
       return Math.min(capacity, OPEN_MAX - origin.size)
     }
     const options = { clock, logger, skipsUnmatched: true, deliveriesMax: Number.POSITIVE_INFINITY }
-    const feed = new Feed(origin, {
-      ...options,
-      consumerCapacity,
-      deliveries: this.#engine.deliveries
-    })
+    const { deliveries } = this.#engine
+    const feed = new Feed(origin, { ...options, consumerCapacity, deliveries })
     const start = async (): Promise<void> => {
       const [since] = await Promise.all([subscribed, origin.ready()])
       // Store the time only now, or another gateway would position the group by it, which is less

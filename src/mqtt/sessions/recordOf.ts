@@ -58,11 +58,7 @@ export function recordOf(
   }
 }
 
-function storedPositionOf({
-  source,
-  offset,
-  topic = '',
-  qos
-}: Delivery<MqttSession>): StoredPosition {
+function storedPositionOf(delivery: Delivery<MqttSession>): StoredPosition {
+  const { source, offset, topic = '', qos } = delivery
   return source === null ? [topic, -1, qos] : [source.key, offset, qos]
 }

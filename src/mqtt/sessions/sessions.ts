@@ -132,13 +132,8 @@ export class Sessions implements SessionHost {
    * Resolves to whether there is capacity for the requested session. Only the quota of its
    * account can keep a stored session from being resumed.
    */
-  async hasCapacityFor({
-    clientId,
-    account,
-    address,
-    expirySeconds,
-    will
-  }: SessionRequest): Promise<boolean> {
+  async hasCapacityFor(request: SessionRequest): Promise<boolean> {
+    const { clientId, account, address, expirySeconds, will } = request
     const present = this.#sessions.get(clientId)
     const length =
       present === undefined ? SESSION_LENGTH + clientId.length : this.#log.quota.lengthOf(present)
@@ -248,12 +243,10 @@ export class Sessions implements SessionHost {
         this.#sessions.set(clientId, session)
         this.#released.unwatch(clientId)
         if (stored?.record.owner === '') this.#log.quota.released.add(stored.record, -stored.length)
-        if (stored !== null)
-          await this.#wills.publishStoredIfDue(
-            stored.record,
-            clientId,
-            record === null || this.#released.isDue(stored.record)
-          )
+        if (stored !== null) {
+          const isOver = record === null || this.#released.isDue(stored.record)
+          await this.#wills.publishStoredIfDue(stored.record, clientId, isOver)
+        }
         if (record !== null) await this.#restore(session, session.restored!)
         else if ((stored?.record.expirySeconds ?? 0) > 0) this.#log.clearReceived(session)
         return { session, isPresent: record !== null }
