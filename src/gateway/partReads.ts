@@ -57,7 +57,7 @@ export interface PartReadsHost {
 export class PartReads {
   readonly #host: PartReadsHost
   readonly #reads = new Set<Read>()
-  #waiting: (() => void)[] = []
+  readonly #waiting: (() => void)[] = []
 
   constructor(host: PartReadsHost) {
     this.#host = host
@@ -195,8 +195,6 @@ export class PartReads {
 
   /** Wakes the parts that wait for capacity. */
   wake(): void {
-    const waiting = this.#waiting
-    this.#waiting = []
-    for (const wake of waiting) wake()
+    for (const wake of this.#waiting.splice(0)) wake()
   }
 }

@@ -166,14 +166,11 @@ export class Peers {
   }
 
   #needsSuccessor(beat: Heartbeat): boolean {
-    const { platform } = this.#host.backend
     if (hasEnded(beat)) return true
+    const waitedMs = this.#host.backend.platform.clock.monotonicMs() - beat.successorMs
     // Two successors are harmless, because each session goes to the first one that changes its
     // version.
-    return (
-      beat.successor !== undefined &&
-      platform.clock.monotonicMs() - beat.successorMs >= SUCCESSOR_WITHIN_MS
-    )
+    return beat.successor !== undefined && waitedMs >= SUCCESSOR_WITHIN_MS
   }
 
   async #runAndWarnOnError(act: () => Promise<void>): Promise<void> {
@@ -218,10 +215,8 @@ export class Peers {
     const present = new Map<string, GatewayCheckpoint & { version: string }>()
     await storages.home.readAll(space, (gateway, value) => {
       const version = value.slice(0, value.indexOf(' '))
-      present.set(gateway, {
-        ...(JSON.parse(value.slice(version.length)) as GatewayCheckpoint),
-        version
-      })
+      const checkpoint = JSON.parse(value.slice(version.length)) as GatewayCheckpoint
+      present.set(gateway, { ...checkpoint, version })
     })
     present.delete(id)
     const ownerIds = [...present].map(([gateway, { heir }]) => heir ?? clientIdOf(gateway))
@@ -236,10 +231,8 @@ export class Peers {
         const isSilent = known?.version === reported.version && known.isSilent
         const successorMs =
           known !== undefined && known.successor === successor ? known.successorMs : nowMs
-        return [
-          gateway,
-          { ...reported, successor, isSilent, successorMs, isDead: dead.includes(ownerIds[at]!) }
-        ]
+        const isDead = dead.includes(ownerIds[at]!)
+        return [gateway, { ...reported, successor, isSilent, successorMs, isDead }]
       })
     )
   }
@@ -253,13 +246,8 @@ export class Peers {
     // The first gateway to change the version wins. This also fences the old one if it is still
     // alive.
     const next = `${version}+`
-    const reported: GatewayCheckpoint = {
-      round,
-      atMs,
-      positions,
-      expiryMaxSeconds,
-      heir: backend.clientId
-    }
+    const heir = backend.clientId
+    const reported: GatewayCheckpoint = { round, atMs, positions, expiryMaxSeconds, heir }
     const value = `${next} ${JSON.stringify(reported)}`
     const location = { space, key: gateway }
     if ((await home.change({ ...location, value, version, account: ITSELF })) !== null) return
@@ -267,14 +255,11 @@ export class Peers {
     await this.#host.adopt(gateway)
     // A gateway that was only partitioned will retry its last requests, so keep their sequence
     // numbers.
-    if (version.includes(STOPPED)) await this.#clearSequences(clientIdOf(gateway))
+    if (version.includes(STOPPED))
+      for (const storage of storages.all())
+        await storage.change({ space: SEQUENCES_SPACE, key: clientIdOf(gateway), account: ITSELF })
     await home.change({ ...location, version: next, account: ITSELF })
     this.#others.delete(gateway)
-  }
-
-  async #clearSequences(key: string): Promise<void> {
-    for (const storage of this.#host.storages.all())
-      await storage.change({ space: SEQUENCES_SPACE, key, account: ITSELF })
   }
 
   #newId(): string {

@@ -100,11 +100,8 @@ export async function pullAgain(
     routes.broker(routes.groupOf(queue))?.addresses.get(LEADER_ID)
   const leader = leaderOf()
   try {
-    const { messages, nextOffset } = await pullAs(
-      requester,
-      { ...options, once: true },
-      readCompressed
-    )
+    const single = { ...options, once: true }
+    const { messages, nextOffset } = await pullAs(requester, single, readCompressed)
     if (nextOffset === offset) throw new Error(`the member does not have offset ${offset} yet`)
     const found = messages.find(({ queueOffset }) => queueOffset === offset)
     if (found !== undefined) return found
@@ -193,10 +190,8 @@ export class Tails {
     tail.position = next
     const matching = new Map<Reader, ReceivedMessage[]>()
     const offer = (message: ReceivedMessage, tag: string): void => {
-      for (const reader of byTag.get(tag)?.keys() ?? []) {
-        if (message.queueOffset < reader.offset) continue
-        pushTo(matching, reader, message)
-      }
+      for (const reader of byTag.get(tag)?.keys() ?? [])
+        if (message.queueOffset >= reader.offset) pushTo(matching, reader, message)
     }
     for (const message of messages) {
       if (!isOriginal(message)) continue

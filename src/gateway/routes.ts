@@ -206,11 +206,8 @@ export class FollowedTopic {
     for (const queue of queues) this.#queues.set(queueKey(queue), queue)
     for (const name of brokerNames) this.brokerNames.add(name)
     const times = queues.map(({ brokerName }) => this.#removedMs.get(brokerName) ?? sinceMs ?? 0)
-    const added = {
-      queues,
-      brokerNames,
-      sinceMs: sinceMs && times.length > 0 ? Math.min(...times) : sinceMs
-    }
+    const earliestMs = sinceMs && times.length > 0 ? Math.min(...times) : sinceMs
+    const added = { queues, brokerNames, sinceMs: earliestMs }
     const attempt = this.#found(added)
     this.#adopted = Promise.all([this.#adopted, this.#retry(attempt, added)])
     return attempt

@@ -48,11 +48,8 @@ export function reportMemory(
         limitBytes: Math.round(limitBytes)
       }))
     try {
-      await brokers.request(
-        RequestCode.REPORT_MEMORY,
-        {},
-        { body: MemoryReport.encode({ server, shares }) }
-      )
+      const body = MemoryReport.encode({ server, shares })
+      await brokers.request(RequestCode.REPORT_MEMORY, {}, { body })
     } catch (error) {
       logger.debug('The memory could not be reported', { reason: reasonOf(error) })
       // It is the first request with the server's own account, which may be missing.
