@@ -292,15 +292,8 @@ export async function runCommand(
     // A command that specifies its broker needs no name server: none may be left after a disaster.
     const hasBroker = specsOf(command.options).some(o => o.short === 'b' && words.has(o.long))
     const nameServers = specified.trim() === '' && hasBroker ? LOCAL_NAME_SERVER : specified
-    context = new CommandContext(
-      { ...io, platform },
-      {
-        nameServers,
-        ...access,
-        isJson: format !== null,
-        commands
-      }
-    )
+    const invocation = { nameServers, ...access, isJson: format !== null, commands }
+    context = new CommandContext({ ...io, platform }, invocation)
     const options = readOptions(command.options, words)
     if (format === null) await printText(context, command, options, onResult)
     else await printJson(context, command, options)

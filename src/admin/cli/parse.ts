@@ -27,7 +27,7 @@ export function parseArguments(command: Command, words: readonly string[]): Word
     parser.parse(named, { from: 'user' })
   } catch (error) {
     if (error instanceof CommanderError)
-      throw new UsageError(sentence(error.message), { cause: error })
+      throw new UsageError(error.message.replace(/^error: /, ''), { cause: error })
     throw error
   }
   const values = new Map<string, string | true>()
@@ -59,8 +59,4 @@ function rejectMissingValues(words: readonly string[], options: Parser['options'
     if (options.some(({ short, long }) => words[at] === short || words[at] === long))
       throw new UsageError(`the option ${option.short ?? option.long} needs a value`)
   }
-}
-
-function sentence(message: string): string {
-  return message.replace(/^error: /, '')
 }

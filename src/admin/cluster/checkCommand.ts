@@ -7,7 +7,7 @@ import {
   isRejection,
   type RaftStatus
 } from '../../client/index.ts'
-import { pause, reasonOf } from '../../platform/index.ts'
+import { groupBy, pause, reasonOf } from '../../platform/index.ts'
 import { isReadOnly, isSlave, ResponseCode } from '../../protocol/index.ts'
 import { hiddenAt } from '../../remoting/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
@@ -142,10 +142,8 @@ async function findingsOf(context: CommandContext, cluster: string | null): Prom
   checks.push(...addresses.map(address => checkAdvertised(context, address)))
   findings.push(...(await Promise.all(checks)).flat())
   if (groups.size === 1 || findings.some(({ level }) => level > 0)) return findings
-  for (const name of new Set(Array.from(groups.values(), group => group.cluster))) {
-    const members = [...groups.values()].filter(group => group.cluster === name)
+  for (const members of groupBy(groups.values(), group => group.cluster).values())
     findings.push(...(await compareSettings(context, members)))
-  }
   return findings
 }
 
@@ -218,12 +216,7 @@ async function checkGroup(
     status = await statusOfGroup(context, group)
   } catch (error) {
     if (!(error instanceof NoStatusError)) throw error
-    return evaluateWithoutStatus(
-      context,
-      group,
-      error,
-      await checkBrokers(context, group.addresses.values())
-    )
+    return evaluateWithoutStatus(context, group, error)
   }
   const { leaderId, leaderless, trouble, members, selfId } = status
   const reached = members.filter(({ connected }) => connected).map(({ brokerAddr }) => brokerAddr)
@@ -319,9 +312,9 @@ async function findNonMembers(
 async function evaluateWithoutStatus(
   context: CommandContext,
   { brokerName, addresses }: BrokerData,
-  { failures, message }: NoStatusError,
-  findings: readonly Finding[]
+  { failures, message }: NoStatusError
 ): Promise<Finding[]> {
+  const findings = await checkBrokers(context, addresses.values())
   const reasons = [...failures.values()]
   if (reasons.every(reason => isDenied(reasonOf(reason)))) {
     const text = `${brokerName} rejects this account: ${reasonOf(reasons[0])}`
@@ -333,7 +326,7 @@ async function evaluateWithoutStatus(
     return [await diagnosed(context, { level: 2, text: message, next: REACH_MEMBERS })]
   if (!isRocketmq(failures.get(addresses.get(0) ?? '')))
     return [...findings, { level: 2, text: `${brokerName} (RocketMQ) has no master` }]
-  if (findings.some(({ level }) => level > 0)) return [...findings]
+  if (findings.some(({ level }) => level > 0)) return findings
   const slaves = addresses.size - 1
   return [{ level: 0, text: `${brokerName} (RocketMQ) has a master and ${slaves} slaves` }]
 }

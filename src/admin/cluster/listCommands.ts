@@ -23,14 +23,10 @@ export const updateTopicList = command({
     const list = CreateTopicListRequestBody.decode(
       await listAs('topicConfigList', context, filename)
     )
+    const code = RequestCode.UPDATE_AND_CREATE_TOPIC_LIST
     const body = CreateTopicListRequestBody.encode(list)
     yield* atEach(context, context.targets(target), async function* (brokerAddr) {
-      await context.admin.caller.request(
-        brokerAddr,
-        RequestCode.UPDATE_AND_CREATE_TOPIC_LIST,
-        {},
-        { body }
-      )
+      await context.admin.caller.request(brokerAddr, code, {}, { body })
       yield { brokerAddr, topics: list.topicConfigList.map(({ topicName }) => topicName) }
     })
   },
@@ -44,14 +40,10 @@ export const updateSubGroupList = command({
   options: { ...TARGET, ...FILE_NAME },
   async *run(context, { filename, ...target }) {
     const list = SubscriptionGroupList.decode(await listAs('groupConfigList', context, filename))
+    const code = RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST
     const body = SubscriptionGroupList.encode(list)
     yield* atEach(context, context.targets(target), async function* (brokerAddr) {
-      await context.admin.caller.request(
-        brokerAddr,
-        RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST,
-        {},
-        { body }
-      )
+      await context.admin.caller.request(brokerAddr, code, {}, { body })
       yield { brokerAddr, groups: list.groupConfigList.map(({ groupName }) => groupName) }
     })
   },

@@ -143,10 +143,6 @@ export function availableUpgrade(status: Group | RaftStatus): string | null {
 /** Clock skew below this value is not reported, ms. */
 const CLOCK_SKEW_MS = 1_000
 
-function secondsText(aheadMs: number): string {
-  return `${Math.round(Math.abs(aheadMs) / 1000)} s ${aheadMs > 0 ? 'ahead of' : 'behind'}`
-}
-
 /** Returns the problems of a member that do not fit into the table. */
 function memberProblems(member: Group['members'][number]): string[] {
   const { unlisted, problem, clockAheadMs = 0, syncMs = 0, roundTripMs = 0, backoffMs = 0 } = member
@@ -154,8 +150,9 @@ function memberProblems(member: Group['members'][number]): string[] {
   const progress = catchUpText(member)
   if (progress !== '') found.push(`is catching up: ${progress}`)
   if (unlisted) found.push('is not listed by any name server, so clients cannot find it')
-  if (Math.abs(clockAheadMs) >= CLOCK_SKEW_MS)
-    found.push(`has a clock that is ${secondsText(clockAheadMs)} that of most members`)
+  const skewMs = Math.abs(clockAheadMs)
+  const skew = `${Math.round(skewMs / 1000)} s ${clockAheadMs > 0 ? 'ahead of' : 'behind'}`
+  if (skewMs >= CLOCK_SKEW_MS) found.push(`has a clock that is ${skew} that of most members`)
   if (syncMs >= SLOW_MS) found.push(`has a slow disk: ${syncMs} ms for a sync`)
   if (roundTripMs >= SLOW_MS) found.push(`has a slow link: ${roundTripMs} ms for a round trip`)
   if (backoffMs > 0)

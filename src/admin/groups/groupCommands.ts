@@ -166,13 +166,10 @@ export async function groupBrokers(context: WithAdmin, group: string): Promise<r
   // The retry topic is created when the first member connects.
   const found: string[] = []
   const groups = await admin.nameServers.clusterBrokers(null)
-  await fromEach(
-    context,
-    groups.flatMap(each => anyAddress(each) ?? []),
-    async address => {
-      if ((await admin.topics.groups(address)).has(group)) found.push(address)
-    }
-  )
+  const addresses = groups.flatMap(each => anyAddress(each) ?? [])
+  await fromEach(context, addresses, async address => {
+    if ((await admin.topics.groups(address)).has(group)) found.push(address)
+  })
   if (found.length === 0) throw new CommandError(`there is no consumer group ${group}`)
   return found
 }

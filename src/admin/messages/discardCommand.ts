@@ -1,10 +1,11 @@
-import type { Admin } from '../../client/index.ts'
+import { type Admin, leaderAddress } from '../../client/index.ts'
+import { pushTo } from '../../platform/index.ts'
 import { DISCARDED_MAX, dlqTopic } from '../../protocol/index.ts'
 import { command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
 import { oneOf, required, value } from '../cli/options.ts'
 import { parseTime } from '../text/format.ts'
-import { commitResolved, deadLetterById, deadLetterQueues, leaderOf } from './resolvedLetters.ts'
+import { commitResolved, deadLetterQueues } from './resolvedLetters.ts'
 
 export const discardDeadLetters = command({
   name: 'discardDeadLetters',
@@ -49,10 +50,13 @@ async function discardBefore(admin: Admin, group: string, time: string): Promise
 async function discardEach(admin: Admin, group: string, ids: readonly string[]): Promise<void> {
   const byLeader = new Map<string, number[]>()
   for (const id of ids) {
-    const deadLetter = await deadLetterById(admin, group, id.trim())
-    if (deadLetter === null) throw new CommandError(`${dlqTopic(group)} has no message ${id}`)
-    const leader = await leaderOf(admin, deadLetter)
-    byLeader.set(leader, [...(byLeader.get(leader) ?? []), deadLetter.commitLogOffset])
+    const message = await admin.messages.atRegisteredBrokers(id.trim())
+    if (!message || message.queue.topic !== dlqTopic(group))
+      throw new CommandError(`${dlqTopic(group)} has no message ${id}`)
+    const leader = leaderAddress(await admin.messages.keeper(message))
+    if (leader === null)
+      throw new CommandError(`the broker group of ${message.offsetMessageId} has no leader`)
+    pushTo(byLeader, leader, message.commitLogOffset)
   }
   for (const [leader, positions] of byLeader)
     for (let at = 0; at < positions.length; at += DISCARDED_MAX)

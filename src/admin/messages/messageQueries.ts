@@ -222,7 +222,10 @@ async function inspect(
   how: { bounds?: QueueBounds; bodyFormat?: string | null; suffix?: string }
 ) {
   const { bounds = null, bodyFormat = null, suffix = '' } = how
-  const bodyPath = await saveBody(context, message, suffix)
+  // The body is saved below the temporary directory, as RocketMQ does.
+  const directory = join(context.io.env['TMPDIR'] ?? '/tmp', 'rocketmq', 'msgbodys')
+  const name = `${message.messageId.replace(/[^\w-]/g, '_')}${suffix}`
+  const bodyPath = await context.save(directory, name, message.body)
   const body = bodyFormat === null ? null : bodyDecoder(bodyFormat)(message.body)
   const tracks = await messageTracks(context, message).catch(error => {
     context.warn(`cannot determine who consumed the message: ${reasonOf(error)}`)
@@ -244,15 +247,4 @@ function inspectedText(message: Awaited<ReturnType<typeof inspect>>, withId: boo
     track => `MessageTrack [${fieldsText(track, 'consumerGroup', 'trackType', 'exceptionDesc')}]`
   )
   return `${text}\n\n${tracks || 'WARN: No Consumer'}`
-}
-
-/** Saves the body below the temporary directory, as RocketMQ does. */
-function saveBody(
-  context: CommandContext,
-  message: ReceivedMessage,
-  suffix: string
-): Promise<string> {
-  const base = context.io.env['TMPDIR'] ?? join('/', 'tmp')
-  const name = `${message.messageId.replace(/[^\w-]/g, '_')}${suffix}`
-  return context.save(join(base, 'rocketmq', 'msgbodys'), name, message.body)
 }

@@ -1,7 +1,6 @@
 import {
   anyAddress,
   ClientError,
-  type ConsumerConnection,
   isRejection,
   type ReceivedMessage,
   type TopicRoute
@@ -60,7 +59,9 @@ async function trackOf(
   if (connection.consumeType === 'CONSUME_ACTIVELY') return 'PULL'
   if (connection.messageModel === 'BROADCASTING') return 'CONSUME_BROADCASTING'
   if (!(await isConsumed(context, route, message, group))) return 'NOT_CONSUME_YET'
-  return tagsExclude(connection, message) ? 'CONSUMED_BUT_FILTERED' : 'CONSUMED'
+  const tags = connection.subscriptionTable.get(message.topic)?.tagsSet ?? []
+  const matches = tags.length === 0 || tags.some(tag => tag === message.tag)
+  return matches ? 'CONSUMED' : 'CONSUMED_BUT_FILTERED'
 }
 
 /**
@@ -84,12 +85,6 @@ async function isConsumed(
     }
   }
   return false
-}
-
-function tagsExclude(connection: ConsumerConnection, message: ReceivedMessage): boolean {
-  const subscription = connection.subscriptionTable.get(message.topic)
-  if (subscription === undefined || subscription.tagsSet.length === 0) return false
-  return message.tag === null || !subscription.tagsSet.includes(message.tag)
 }
 
 function trackReason(error: unknown): string {

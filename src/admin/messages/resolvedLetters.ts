@@ -3,7 +3,6 @@ import {
   type Admin,
   leaderAddress,
   type MessageQueue,
-  type ReceivedMessage,
   subscribeQueues
 } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
@@ -32,24 +31,6 @@ export async function deadLetterQueues(
     if (address === null) throw new CommandError(`${queue.brokerName} has no leader`)
     return { queue, address }
   })
-}
-
-/** Resolves to null unless the offset message id is that of a dead letter of the group. */
-export async function deadLetterById(
-  admin: Admin,
-  group: string,
-  id: string
-): Promise<ReceivedMessage | null> {
-  const message = await admin.messages.atRegisteredBrokers(id)
-  return message?.queue.topic === dlqTopic(group) ? message : null
-}
-
-/** Resolves to the leader of the broker group that stores the message. */
-export async function leaderOf(admin: Admin, message: ReceivedMessage): Promise<string> {
-  const address = leaderAddress(await admin.messages.keeper(message))
-  if (address === null)
-    throw new CommandError(`the broker group of ${message.offsetMessageId} has no leader`)
-  return address
 }
 
 /**

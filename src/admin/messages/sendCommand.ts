@@ -72,10 +72,17 @@ function sender(
     }
     return text.replace(/\{\{(count|time|random)\}\}/g, (_, name: string) => values[name]!())
   }
-  const options =
-    broker === null
-      ? {}
-      : { selectQueue: (queues: readonly MessageQueue[]) => chosen(queues, broker, qid ?? -1) }
+  // -1 means the broker group's first queue.
+  const queueId = qid ?? -1
+  const selectQueue = (queues: readonly MessageQueue[]): MessageQueue => {
+    const queue = queues.find(
+      each => each.brokerName === broker && (queueId < 0 || each.queueId === queueId)
+    )
+    if (queue !== undefined) return queue
+    const which = queueId < 0 ? 'no queue' : `no queue ${queueId}`
+    throw new CommandError(`the topic has ${which} on ${broker} that can be written to`)
+  }
+  const options = broker === null ? {} : { selectQueue }
   return (body, number) =>
     producer.send(
       {
@@ -127,18 +134,4 @@ async function* bodiesOf(context: CommandContext, options: Values<typeof OPTIONS
     else yield* readLines(context.io, file)
     if (count > 1) context.progress('sending', round, count)
   }
-}
-
-/** Returns the chosen queue; -1 means the broker group's first. */
-function chosen(
-  queues: readonly MessageQueue[],
-  brokerName: string,
-  queueId: number
-): MessageQueue {
-  const queue = queues.find(
-    each => each.brokerName === brokerName && (queueId < 0 || each.queueId === queueId)
-  )
-  if (queue !== undefined) return queue
-  const which = queueId < 0 ? 'no queue' : `no queue ${queueId}`
-  throw new CommandError(`the topic has ${which} on ${brokerName} that can be written to`)
 }

@@ -9,19 +9,12 @@ export function format(pattern: string, ...values: readonly Cell[]): string {
   let next = 0
   return pattern.replace(
     /%(-?)(0?)(\d*)(?:<(\d+))?(?:\.(\d+))?([sdfn%])/g,
-    (
-      _,
-      left: string,
-      zero: string,
-      width: string,
-      max: string | undefined,
-      precision: string | undefined,
-      kind: string
-    ) => {
+    (_, ...groups: (string | undefined)[]) => {
+      const [left, zero, width, max, precision, kind] = groups
       if (kind === 'n') return '\n'
       if (kind === '%') return '%'
       const value = values[next++] ?? ''
-      const columns = Number(width === '' ? 0 : width)
+      const columns = Number(width)
       const whole =
         precision === undefined ? String(value) : Number(value).toFixed(Number(precision))
       const text = max === undefined ? whole : whole.slice(-Number(max))

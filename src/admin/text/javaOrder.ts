@@ -8,13 +8,11 @@ import { javaHash } from '../../protocol/index.ts'
 function javaOrder<T>(items: readonly T[], hashOf: (item: T) => number): T[] {
   let buckets = 16
   while (items.length > buckets * 0.75) buckets *= 2
-  return items
-    .map((item, at) => {
-      const hash = hashOf(item)
-      return { item, at, bucket: (hash ^ (hash >>> 16)) & (buckets - 1) }
-    })
-    .sort((a, b) => a.bucket - b.bucket || a.at - b.at)
-    .map(entry => entry.item)
+  const bucketOf = (item: T): number => {
+    const hash = hashOf(item)
+    return (hash ^ (hash >>> 16)) & (buckets - 1)
+  }
+  return items.toSorted((a, b) => bucketOf(a) - bucketOf(b))
 }
 
 /** Formats a map as `{a=1, b=2}`. */

@@ -37,7 +37,7 @@ export async function* dropExpired(
   for (const [queueId, segments] of moved) {
     const last = segments.at(-1)!
     const kept = segments.filter(
-      segment => segment === last || nonEmptyQueues.has(keyOf(topic, segment))
+      segment => segment === last || nonEmptyQueues.has(queueKey(queueOf(topic, segment)))
     )
     if (kept.length === segments.length) continue
     // An offset in a later segment would skip the first one that stays.
@@ -46,10 +46,6 @@ export async function* dropExpired(
     configs.get(last.bname)!.mappingDetail.hostedQueues.set(queueId, kept)
     yield { type: 'segmentsRemoved', topic, queueId, count: segments.length - kept.length }
   }
-}
-
-function keyOf(topic: string, segment: Segment): string {
-  return queueKey(queueOf(topic, segment))
 }
 
 function queueOf(topic: string, { bname, queueId }: Segment): MessageQueue {
@@ -72,7 +68,7 @@ async function migrateGroupOffsets(
   const groups = await callLeader(context, expired.bname, address =>
     admin.topics.consumerGroups(address, topic)
   )
-  const key = keyOf(topic, next)
+  const key = queueKey(queueOf(topic, next))
   await callLeader(context, next.bname, async address => {
     for (const group of groups) {
       const { offsetTable } = await admin.offsets.consumeStats(address, group, topic)

@@ -1,4 +1,4 @@
-import { anyAddress } from '../../client/index.ts'
+import { type Admin, anyAddress } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import {
   type LiteGroupInfo,
@@ -6,7 +6,7 @@ import {
   lightQueueOf,
   RequestCode
 } from '../../protocol/index.ts'
-import { type CommandContext, command } from '../cli/command.ts'
+import { command } from '../cli/command.ts'
 import { CommandError, UsageError } from '../cli/errors.ts'
 import { flag, integer, required, TARGET, value } from '../cli/options.ts'
 import { atEach } from '../cli/reach.ts'
@@ -24,7 +24,7 @@ const TOP = 20
  * throws the first error.
  */
 async function* requestEach<T extends object>(
-  { admin }: CommandContext,
+  admin: Admin,
   parentTopic: string,
   request: (address: string) => Promise<T>
 ): AsyncGenerator<({ type: 'broker'; brokerName: string } & T) | Failure> {
@@ -96,10 +96,10 @@ export const getParentTopicInfo = command({
   example: '-p Chats',
   options: PARENT,
   routedBy: ({ parentTopic }) => parentTopic,
-  run: (context, { parentTopic: topic }) =>
-    requestEach(context, topic, async address => {
-      return await context.admin.caller.query(address, RequestCode.GET_PARENT_TOPIC_INFO, { topic })
-    }),
+  run: ({ admin }, { parentTopic: topic }) =>
+    requestEach(admin, topic, address =>
+      admin.caller.query(address, RequestCode.GET_PARENT_TOPIC_INFO, { topic })
+    ),
   head: ({ parentTopic }) => `Parent Topic Info: [${parentTopic}]\n${PARENTS.head()}`,
   text: row =>
     row.type === 'failure'
@@ -122,23 +122,14 @@ export const getLiteTopicInfo = command({
     showClientId: flag('s', 'show the subscribers')
   },
   routedBy: ({ parentTopic }) => parentTopic,
-  run: (context, { parentTopic, liteTopic }) =>
-    requestEach(context, parentTopic, async address => {
+  run: ({ admin }, { parentTopic, liteTopic }) =>
+    requestEach(admin, parentTopic, async address => {
       const fields = { parentTopic, liteTopic }
-      const { topicOffset, shardingToBroker, subscriber } = await context.admin.caller.query(
-        address,
-        RequestCode.GET_LITE_TOPIC_INFO,
-        fields
-      )
+      const info = await admin.caller.query(address, RequestCode.GET_LITE_TOPIC_INFO, fields)
+      const { topicOffset, shardingToBroker: sharding, subscriber: subscribers } = info
       const { minOffset, maxOffset } = topicOffset
       const lastUpdated = timeOrNull(topicOffset.lastUpdateTimestamp)
-      return {
-        minOffset,
-        maxOffset,
-        lastUpdated,
-        sharding: shardingToBroker,
-        subscribers: subscriber
-      }
+      return { minOffset, maxOffset, lastUpdated, sharding, subscribers }
     }),
   head: ({ parentTopic, liteTopic }) =>
     `Lite Topic Info: [${parentTopic}] [${liteTopic}] [${lightQueueOf(parentTopic, liteTopic)}]\n${TOPICS.head()}`,
@@ -174,14 +165,10 @@ export const getLiteClientInfo = command({
     showDetail: flag('s', 'show the names of the lite topics')
   },
   routedBy: ({ parentTopic }) => parentTopic,
-  run: (context, { parentTopic, group, clientId }) =>
-    requestEach(context, parentTopic, async address => {
+  run: ({ admin }, { parentTopic, group, clientId }) =>
+    requestEach(admin, parentTopic, async address => {
       const fields = { parentTopic, group, clientId, maxCount: 1_000 }
-      const info = await context.admin.caller.query(
-        address,
-        RequestCode.GET_LITE_CLIENT_INFO,
-        fields
-      )
+      const info = await admin.caller.query(address, RequestCode.GET_LITE_CLIENT_INFO, fields)
       return {
         liteTopicCount: Math.max(0, info.liteTopicCount),
         liteTopics: info.liteTopicSet,
@@ -216,16 +203,12 @@ export const getLiteGroupInfo = command({
     topK: value('k', `how many of the longest lags to show, default ${TOP}`, integer, TOP)
   },
   routedBy: ({ parentTopic }) => parentTopic,
-  async *run(context, { parentTopic, group, liteTopic, topK }) {
-    const nowMs = context.platform.clock.wallMs()
+  async *run({ admin, platform }, { parentTopic, group, liteTopic, topK }) {
+    const nowMs = platform.clock.wallMs()
     const fields = { group, topK, ...(liteTopic ? { liteTopic } : {}) }
     const infos: ReturnType<typeof LiteGroupInfo.decode>[] = []
-    yield* requestEach(context, parentTopic, async address => {
-      const info = await context.admin.caller.query(
-        address,
-        RequestCode.GET_LITE_GROUP_INFO,
-        fields
-      )
+    yield* requestEach(admin, parentTopic, async address => {
+      const info = await admin.caller.query(address, RequestCode.GET_LITE_GROUP_INFO, fields)
       infos.push(info)
       const offsets = info.liteTopicOffsetWrapper
       return { progress: offsets === undefined ? null : progressValue(offsets) }

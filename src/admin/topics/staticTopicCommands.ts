@@ -91,11 +91,8 @@ export async function* growStaticTopic(
   queues: number
 ): AsyncGenerator<TopicChange> {
   const configs = yield* saveOldPlan(context, 'CREATE_OR_UPDATE', topic)
-  const plan = planQueues(topic, configs, {
-    targets,
-    queues,
-    nowMs: context.platform.clock.wallMs()
-  })
+  const nowMs = context.platform.clock.wallMs()
+  const plan = planQueues(topic, configs, { targets, queues, nowMs })
   yield* saveAndExecute(context, 'CREATE_OR_UPDATE', plan)
 }
 
@@ -126,10 +123,8 @@ export async function* finishStaticChange(
 ): AsyncGenerator<TopicChange, number | null> {
   const configs = await configsOf(context, topic, callLeader)
   if (isConsistent(configs)) return null
-  const plan = planRemainingSteps(topic, configs, {
-    targets,
-    nowMs: context.platform.clock.wallMs()
-  })
+  const nowMs = context.platform.clock.wallMs()
+  const plan = planRemainingSteps(topic, configs, { targets, nowMs })
   await addRemainingGroups(context, plan)
   yield* executePlan(context, plan, false)
   return leadingSegments(configs).size

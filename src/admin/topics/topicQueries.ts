@@ -148,27 +148,16 @@ export const allocateMQ = command({
   async *run({ admin }, { topic, ipList }) {
     const queues = javaQueueOrder(subscribeQueues(await admin.route(topic)), queue => queue)
     const result: Record<string, readonly MessageQueue[]> = {}
-    for (const client of ipList) result[client] = assignedQueues(queues, ipList, client)
+    // Assigns queues as consumers do, in the iteration order of RocketMQ's set, which this command
+    // prints.
+    for (const client of ipList)
+      result[client] = averageAllocation
+        .allocate(client, queues, ipList)
+        .map(({ brokerName, queueId, topic }) => ({ brokerName, queueId, topic }))
     yield { result }
   },
   text: result => `${JSON.stringify(result)}\n`
 })
-
-/**
- * Assigns queues as consumers do, in the iteration order of RocketMQ's set, which this command
- * prints.
- */
-function assignedQueues(
-  queues: readonly MessageQueue[],
-  clients: readonly string[],
-  client: string
-): readonly MessageQueue[] {
-  return averageAllocation.allocate(client, queues, clients).map(queue => ({
-    brokerName: queue.brokerName,
-    queueId: queue.queueId,
-    topic: queue.topic
-  }))
-}
 
 function clustersOf(route: TopicRoute): readonly string[] {
   return [...new Set(route.brokers.map(broker => broker.cluster))]
