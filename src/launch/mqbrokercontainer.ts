@@ -112,23 +112,23 @@ await main(async () => {
       port,
       limits: serverLimitsOn(withMemoryBudget(platform, 'nameServer', OWN_MEMORY_BYTES))
     })
-    server.handle(RequestCode.ADD_BROKER, (request, connection) =>
-      gate.pass(request, connection, () =>
-        respondWith(async () => {
-          await container.add(typedRequest(RequestCode.ADD_BROKER, request).header.configPath)
-        })
+    /** Responds with the result of `act`, or with its error message. */
+    const handle = (code: number, act: (request: RemotingCommand) => Promise<RemotingCommand>) =>
+      server.handle(code, (request, connection) =>
+        gate.pass(request, connection, () =>
+          act(request).catch(error => response(ResponseCode.SYSTEM_ERROR, reasonOf(error)))
+        )
       )
-    )
-    server.handle(RequestCode.REMOVE_BROKER, (request, connection) =>
-      gate.pass(request, connection, () =>
-        respondWith(async () => {
-          const { header } = typedRequest(RequestCode.REMOVE_BROKER, request)
-          const identity = `${header.brokerClusterName}:${header.brokerName}:${header.brokerId}`
-          if (await container.remove(identity)) return
-          return response(ResponseCode.BROKER_NOT_EXIST, `Broker not exist: ${identity}`)
-        })
-      )
-    )
+    handle(RequestCode.ADD_BROKER, async request => {
+      await container.add(typedRequest(RequestCode.ADD_BROKER, request).header.configPath)
+      return response(ResponseCode.SUCCESS)
+    })
+    handle(RequestCode.REMOVE_BROKER, async request => {
+      const { header } = typedRequest(RequestCode.REMOVE_BROKER, request)
+      const identity = `${header.brokerClusterName}:${header.brokerName}:${header.brokerId}`
+      if (await container.remove(identity)) return response(ResponseCode.SUCCESS)
+      return response(ResponseCode.BROKER_NOT_EXIST, `Broker not exist: ${identity}`)
+    })
     await server.start()
     try {
       // Members of one group may wait for each other.
@@ -147,17 +147,3 @@ await main(async () => {
     }
   })
 }, START_FAILED)
-
-/**
- * Responds with SUCCESS when `act` completes, with its result if it returns one, or with its error
- * message.
- */
-async function respondWith(
-  act: () => Promise<RemotingCommand | undefined>
-): Promise<RemotingCommand> {
-  try {
-    return (await act()) ?? response(ResponseCode.SUCCESS)
-  } catch (error) {
-    return response(ResponseCode.SYSTEM_ERROR, reasonOf(error))
-  }
-}

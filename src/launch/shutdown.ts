@@ -37,13 +37,10 @@ export function shutdown(argv: readonly string[], host: Host): number {
   const processes = host.processes()
   const pids = processesOf(program, processes)
   // "mqproxy -pm local" is a broker too.
-  if (what === 'broker')
-    pids.push(
-      ...processesOf(
-        'mqproxy',
-        processes.filter(({ words }) => words.some(word => /^(--proxyMode=)?local$/i.test(word)))
-      )
-    )
+  const local = processes.filter(({ words }) =>
+    words.some(word => /^(--proxyMode=)?local$/i.test(word))
+  )
+  if (what === 'broker') pids.push(...processesOf('mqproxy', local))
   if (pids.length === 0) {
     host.stdout(`No ${program} running.`)
     return 1

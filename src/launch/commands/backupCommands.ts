@@ -11,7 +11,6 @@ import {
   oneOf,
   parseTime,
   required,
-  type Target,
   TIME_FORMATS,
   timeText,
   value,
@@ -92,7 +91,11 @@ export const backup = command({
     if (keepDays !== null && keepDays < 1) throw new CommandError('-k needs at least 1 day')
     if (keepCount !== null && keepCount < 1) throw new CommandError('-l needs at least 1 backup')
     const how = { keepMs: keepDays === null ? null : keepDays * DAY_MS, keepCount, verifyAll }
-    const brokers = await sourcesOf(context, target)
+    // The leader of each group, or else a follower, which has all committed entries.
+    const brokers =
+      target.brokerAddr === null
+        ? (await context.groups(target.clusterName)).map(group => anyAddress(group)!)
+        : [target.brokerAddr]
     let failures = 0
     for (const broker of brokers) {
       try {
@@ -111,12 +114,6 @@ export const backup = command({
     return `${group}: everything up to ${timeText(timeMs)}, ${mib(allBytes)}, of which ${mib(copiedBytes)} were new${removed}. The oldest backup is from ${timeText(oldestMs)}.\n`
   }
 })
-
-/** Returns the leader of each group, or else a follower, which has all committed entries. */
-async function sourcesOf(context: CommandContext, target: Target): Promise<string[]> {
-  if (target.brokerAddr !== null) return [target.brokerAddr]
-  return (await context.groups(target.clusterName)).map(group => anyAddress(group)!)
-}
 
 async function backUp(
   context: CommandContext,

@@ -11,12 +11,10 @@ export const checkBucket = command({
   description:
     'Probe whether an object store is suitable for tiered storage or backups. Writes and deletes a few small objects.',
   example: '-d s3://history/mq',
-  options: {
-    ...oneOf({
-      configFile: value('c', "A broker's configuration file: probe its objectStoreBucket."),
-      directory: value('d', "s3://bucket/path, with the variables of AWS' tools, as for backup")
-    })
-  },
+  options: oneOf({
+    configFile: value('c', "A broker's configuration file: probe its objectStoreBucket."),
+    directory: value('d', "s3://bucket/path, with the variables of AWS' tools, as for backup")
+  }),
   async *run(context, { configFile, directory }) {
     const { probeBucket, S3Bucket } = await import('../../tiered/index.ts')
     const { folder, ...options } = await optionsOf(context, configFile, directory)

@@ -108,7 +108,13 @@ export async function readLayout(
   requestedHost: string | null = null
 ): Promise<Layout> {
   const stateDirectory = portOffset === 0 ? SAMPLE_ROOT : `${SAMPLE_ROOT}-${portOffset}`
-  const conf = await confOf(stateDirectory, disk, requestedConf)
+  // The folder of `conf` that the cluster in this directory was created from.
+  const present = await saved(stateDirectory, 'cluster', disk)
+  const conf = requestedConf ?? present ?? RAFT_CONF
+  if (present !== null && present !== conf)
+    throw new Error(
+      `${stateDirectory} has a cluster of conf/${present}: remove it with "clean" first, or use another PORT_OFFSET.`
+    )
   const folder = conf === TWO_GROUPS_CONF ? GROUPS_CONF : conf
   const host = requestedHost ?? (await saved(stateDirectory, 'host', disk)) ?? LOOPBACK
   const bindAddress = host === LOOPBACK ? LOOPBACK : ''
@@ -259,20 +265,6 @@ mappedFileSizeCommitLog=1048576
 fileReservedTime=0
 tieredStoreRestorePointMinutes=1
 `
-}
-
-/** Returns the folder of `conf` that the cluster in this directory was created from. */
-async function confOf(
-  stateDirectory: string,
-  disk: Disk,
-  requested: string | null
-): Promise<string> {
-  const present = await saved(stateDirectory, 'cluster', disk)
-  if (present !== null && requested !== null && present !== requested)
-    throw new Error(
-      `${stateDirectory} has a cluster of conf/${present}: remove it with "clean" first, or use another PORT_OFFSET.`
-    )
-  return requested ?? present ?? RAFT_CONF
 }
 
 /** Resolves to a choice that `saveChoices` has recorded; null for a new cluster. */

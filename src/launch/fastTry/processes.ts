@@ -92,11 +92,6 @@ export class Processes {
     return isListening(this.#platform.network, '127.0.0.1', port)
   }
 
-  async #isAnyListening(ports: readonly number[]): Promise<boolean> {
-    const results = await Promise.all(ports.map(port => this.isListening(port)))
-    return results.includes(true)
-  }
-
   /** `earlierBytes` of the output file are from earlier starts. */
   async #waitUntilServing(
     child: ChildProcess,
@@ -147,9 +142,9 @@ export class Processes {
       await pause(clock, POLL_MS)
     }
     // The main thread exits first; a thread blocked on disk I/O keeps the ports open.
-    while ((await this.#isAnyListening(member.ports)) && clock.monotonicMs() < deadlineMs) {
+    const probe = () => Promise.all(member.ports.map(port => this.isListening(port)))
+    while ((await probe()).includes(true) && clock.monotonicMs() < deadlineMs)
       await pause(clock, POLL_MS)
-    }
     await this.#platform.disk.remove(member.pidFile)
     return true
   }

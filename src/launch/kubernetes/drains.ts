@@ -53,14 +53,8 @@ export async function cancelDrains(hook: Hook, groups: readonly RunningGroup[]):
 /** Rejects if the group refuses, or is not drained after `timeoutSeconds`. */
 export async function drain(hook: Hook, { name, brokerName }: RunningGroup): Promise<void> {
   await annotate(hook, name, 'begun')
-  await mqadmin(
-    hook,
-    'drainBrokerGroup',
-    '-b',
-    brokerName,
-    '--timeout',
-    String(hook.plan.timeoutSeconds)
-  )
+  const timeout = String(hook.plan.timeoutSeconds)
+  await mqadmin(hook, 'drainBrokerGroup', '-b', brokerName, '--timeout', timeout)
   await annotate(hook, name, 'finished')
 }
 

@@ -44,16 +44,11 @@ export async function openBrokerConfig(
   platform: Platform
 ): Promise<LiveConfig> {
   const read = async (): Promise<Map<string, string>> => {
-    const entries = new Map<string, string>()
-    if (configFile !== undefined) {
-      const file = parsePropertiesFile(await platform.disk.readFile(configFile))
-      // Without this, the data would be in a directory named "~" below the current one.
-      for (const [key, value] of file.entries)
-        entries.set(
-          key,
-          value.replace(HOME, () => environment.userHome)
-        )
-    }
+    const text = configFile === undefined ? '' : await platform.disk.readFile(configFile)
+    const entries = new Map(parsePropertiesFile(text).entries)
+    // Without this, the data would be in a directory named "~" below the current one.
+    const home = (): string => environment.userHome
+    for (const [key, value] of entries) entries.set(key, value.replace(HOME, home))
     for (const [key, value] of javaEntries(environment.javaProperties)) entries.set(key, value)
     const namesrvAddr = nameServers ?? entries.get('namesrvAddr') ?? environment.namesrvAddress
     if (namesrvAddr !== undefined) entries.set('namesrvAddr', namesrvAddr)

@@ -28,21 +28,15 @@ const EXPEDITED_STOP_MS = 10_000
 export async function main(run: () => Promise<void>, failureStatus = 1): Promise<void> {
   mapStackTraces()
   for (const stream of [process.stdout, process.stderr]) stream.on('error', exitOnOutputError)
-  ignoreSighupIfDetached()
+  // Ignores SIGHUP if no output is a terminal, as with nohup, systemd or Docker. Node.js resets
+  // ignored signals, so nohup alone has no effect. Reopening log files needs no signal.
+  if (!hasTerminal()) process.on('SIGHUP', () => {})
   try {
     await run()
   } catch (error) {
     process.stderr.write(`${describeError(error)}\n`)
     endProcess(failureStatus)
   }
-}
-
-/**
- * Ignores SIGHUP if no output is a terminal, as with nohup, systemd or Docker. Node.js resets
- * ignored signals, so nohup alone has no effect. Reopening log files needs no signal.
- */
-function ignoreSighupIfDetached(): void {
-  if (!hasTerminal()) process.on('SIGHUP', () => {})
 }
 
 function hasTerminal(): boolean {
