@@ -15,11 +15,10 @@ import { exportDeadLetters } from './deadLetters/exportDeadLetters.ts'
 import { BusyError, isDenial, NotFoundError, TextError } from './errors.ts'
 import { failureText } from './failures.ts'
 import { openApiOf } from './openApi.ts'
-import type { Data } from './page.ts'
+import type { Data, FileContent } from './page.ts'
 import { ACTIONS, DATA, PAGES } from './pages.ts'
 import { queryOf, Responder } from './responder.ts'
 import type { Runner } from './runner.ts'
-import { sendFile } from './sendFile.ts'
 import type { Sources } from './source.ts'
 import { LANGUAGES, translator } from './texts/texts.ts'
 import { contentOf, fileOf, fileWithPasswords } from './transfer/transfer.ts'
@@ -80,15 +79,13 @@ function prepareRequests(app: Hono<Env>, { sources, basePath, isPrivate }: AppOp
     for (const [name, value] of Object.entries(HEADERS))
       if (!context.res.headers.has(name)) context.header(name, value)
   })
-  app.use((context, next) => {
+  app.use(async (context, next) => {
     // A foreign page could point its own host name to this machine's address and read the data (DNS
     // rebinding). With accounts it has no session.
     if (isPrivate && !LOOPBACK.test(new URL(context.req.url).hostname))
-      return Promise.resolve(
-        context.text(
-          'Without accounts, access is limited to this machine: use http://127.0.0.1 or http://localhost. docs/operating/console.md explains how to log in through a proxy.',
-          421
-        )
+      return context.text(
+        'Without accounts, access is limited to this machine: use http://127.0.0.1 or http://localhost. docs/operating/console.md explains how to log in through a proxy.',
+        421
       )
     return next()
   })
@@ -230,4 +227,23 @@ const sameOrigin: MiddlewareHandler = (context, next) => {
   const { req } = context
   const isBrowser = req.header('origin') !== undefined || req.header('sec-fetch-site') !== undefined
   return isBrowser ? checkOrigin(context, next) : next()
+}
+
+/**
+ * Responds with a file download. Rejects if its first chunk cannot be generated. A later error
+ * aborts the connection, so that a partial file is not mistaken for a complete one.
+ */
+async function sendFile(context: Context, { name, type, parts }: FileContent): Promise<Response> {
+  const first = await parts.next()
+  return context.body(ReadableStream.from(resumed(first, parts)), 200, {
+    'content-type': type,
+    'content-disposition': `attachment; filename="${name.replace(/[^\w.%-]/g, '_')}"`,
+    // Otherwise the server treats an early error as the end of the file.
+    'transfer-encoding': 'chunked'
+  })
+}
+
+async function* resumed<T>(first: IteratorResult<T>, rest: AsyncGenerator<T>): AsyncGenerator<T> {
+  if (first.done !== true) yield first.value
+  yield* rest
 }

@@ -1,13 +1,17 @@
+import { html } from 'hono/html'
 import { z } from 'zod'
 import { compareText, type ProducerInfo } from '../../client/index.ts'
 import {
   matchesSearch,
+  PAGINATION_FIELDS,
   type PageQuery,
+  page,
   paginate,
   type TablePage,
   tablePageSchema
 } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
+import { noWrap, pager, search, table, time, UNKNOWN } from '../views/html.ts'
 import { softwareOf } from './software.ts'
 
 const producerRow = z.object({
@@ -19,13 +23,13 @@ const producerRow = z.object({
   lastMs: z.number().describe('time of its last heartbeat, ms since 1970')
 })
 export type ProducerRow = z.output<typeof producerRow>
-export const producersResponse = tablePageSchema(producerRow)
+const producersResponse = tablePageSchema(producerRow)
 
 /**
  * Returns connected producers whose group, id or address contains the field `q`. A producer is
  * connected to the brokers that it sends to, including followers.
  */
-export async function loadProducers(
+async function loadProducers(
   source: ClusterSource,
   query: PageQuery
 ): Promise<TablePage<ProducerRow>> {
@@ -48,3 +52,30 @@ export async function loadProducers(
   matching.sort((a, b) => compareText(a.group, b.group) || compareText(a.clientId, b.clientId))
   return paginate(matching, query)
 }
+
+export const PRODUCER_PAGE = page({
+  path: '/producers',
+  summary: 'Connected producers of all groups',
+  fields: PAGINATION_FIELDS,
+  response: producersResponse,
+  load: loadProducers,
+  show: (part, view) => ({
+    title: view.translate('Producers'),
+    body: html`${search(view, 'Search by group, id or address')}
+${table(
+  view,
+  {
+    rows: part.rows,
+    empty: view.query.of('q').trim() === '' ? 'No producer is connected.' : 'No producer matches.'
+  },
+  [
+    { title: 'Group name', of: ({ group }) => noWrap(group) },
+    { title: 'Client', of: ({ clientId }) => noWrap(clientId) },
+    { title: 'Address', of: ({ address }) => address },
+    { title: 'Language', of: ({ language }) => language },
+    { title: 'Version', of: ({ version }) => version || UNKNOWN },
+    { title: 'Last heartbeat', of: ({ lastMs }) => time(lastMs) }
+  ]
+)}${pager(view, part)}`
+  })
+})
