@@ -49,21 +49,19 @@ export class Audit {
 
   /** Resolves when the entry is on the disk. Rejects with the system error. */
   write(entry: AuditEntry): Promise<void> {
-    return this.#mutex.run(() => this.#append(entry))
+    return this.#mutex.run(async () => {
+      const line = Buffer.from(`${JSON.stringify(entry)}\n`)
+      const file = await this.#current(line.length)
+      await file.writeDurably([line], this.#position)
+      this.#position += line.length
+      this.#remember(entry)
+    })
   }
 
   async close(): Promise<void> {
     await this.#mutex.settled()
     await this.#file?.close()
     this.#file = null
-  }
-
-  async #append(entry: AuditEntry): Promise<void> {
-    const line = Buffer.from(`${JSON.stringify(entry)}\n`)
-    const file = await this.#current(line.length)
-    await file.writeDurably([line], this.#position)
-    this.#position += line.length
-    this.#remember(entry)
   }
 
   async #current(bytes: number): Promise<DiskFile> {

@@ -94,15 +94,12 @@ function responsesOf(response: z.ZodType, rejections: Readonly<Record<string, st
     ...rejections,
     502: 'A broker or name server rejected the request or did not respond'
   }
-  return {
-    200: { description: 'Success', content: json(response) },
-    ...Object.fromEntries(
-      Object.entries(all).map(([status, description]) => [
-        status,
-        { description, content: json(error) }
-      ])
-    )
+  const responses: Record<string, Json> = {
+    200: { description: 'Success', content: json(response) }
   }
+  for (const [status, description] of Object.entries(all))
+    responses[status] = { description, content: json(error) }
+  return responses
 }
 
 function schemaOf(schema: z.ZodType, io: 'input' | 'output'): Json {

@@ -151,7 +151,7 @@ export function attentionList(
   view: View
 ): Html {
   const { translate, to } = view
-  const item = (tone: string, text: string, path: string): Html =>
+  const item = (tone: string, text: string, path = ''): Html =>
     html`<li class="${tone}"><p>${text}</p>${path === '' ? '' : html`<a class="button" href="${to(path)}">${translate('Open')}</a>`}</li>`
   const items = KINDS.flatMap(kind => {
     const [tone, text, more] = FINDING_TEXTS[kind]
@@ -165,18 +165,14 @@ export function attentionList(
       ...(left > 0 ? [item(tone, translate('and {0} more', left), more)] : [])
     ]
   })
-  items.unshift(...outages.map(text => item('bad', text, '')))
+  items.unshift(...outages.map(text => item('bad', text)))
   if (!isComplete)
     items.push(
-      item('', translate('Dead letters, keys, lag and conditions could not all be checked.'), '')
+      item('', translate('Dead letters, keys, lag and conditions could not all be checked.'))
     )
   if (items.length === 0)
     items.push(
-      item(
-        'good',
-        translate('Nothing: no dead letters, stuck keys, growing lag or conditions.'),
-        ''
-      )
+      item('good', translate('Nothing: no dead letters, stuck keys, growing lag or conditions.'))
     )
   return html`<h2>${translate('Needs attention')}</h2><ul class="fates attention">${items}</ul>`
 }

@@ -105,11 +105,10 @@ async function groupOf(
   const members = [
     ...queried.map(({ raft, ...member }) => {
       const reported = known?.members.find(({ brokerAddr }) => brokerAddr === member.address)
-      return {
-        ...member,
-        nodeId: member.nodeId ?? reported?.id ?? null,
-        behind: lagOf(member, known)
-      }
+      const nodeId = member.nodeId ?? reported?.id ?? null
+      // Only the leader knows the progress of the others.
+      const behind = known?.role === 'leader' ? (reported?.lagEntries ?? null) : null
+      return { ...member, nodeId, behind }
     }),
     ...missing(queried, known)
   ].map(member => withProgress(member, known))
@@ -134,12 +133,6 @@ function withProgress(member: Member, known: RaftStatus | null): Member {
     return member
   const problem = [member.problem, catchUpText(reported)].filter(Boolean).join('; ')
   return { ...member, state: 'catching up', problem }
-}
-
-/** Only the leader knows the progress of the others. */
-function lagOf({ address }: Member, known: RaftStatus | null): number | null {
-  if (known?.role !== 'leader') return null
-  return known.members.find(({ brokerAddr }) => brokerAddr === address)?.lagEntries ?? null
 }
 
 /** Returns members of the Raft group that name servers have evicted for missing heartbeats. */

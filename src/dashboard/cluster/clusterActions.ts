@@ -62,7 +62,7 @@ export const transferLeadership = action({
   fields: z.object({ broker, node }),
   isComplete: true,
   effect: async ({ broker, node }, { source, translate }) => {
-    const status = await raftOf(source, broker)
+    const { status } = await groupOf(source, broker)
     memberOf(status, node)
     if (status.leaderId === node) throw new TextError('{0} is already the leader', [node])
     return [
@@ -94,7 +94,7 @@ export const addMember = action({
     ).default(0)
   }),
   effect: async ({ broker, node }, { source, translate }) => {
-    const status = await raftOf(source, broker)
+    const { status } = await groupOf(source, broker)
     if (status.members.some(({ id, role }) => id === node && role === 'voter'))
       throw new TextError('{0} is already a member', [node])
     const text = translate('{0} replicates the log, then becomes a voter.', node)
@@ -111,7 +111,7 @@ export const removeMember = action({
   isComplete: true,
   isDangerous: true,
   effect: async ({ broker, node }, { source, translate }) => {
-    const status = await raftOf(source, broker)
+    const { status } = await groupOf(source, broker)
     const { role } = memberOf(status, node)
     return [
       translate('Removes {0} from {1}. Its disk is kept.', node, broker),
@@ -160,10 +160,6 @@ async function groupOf(source: ClusterSource, broker: string): Promise<Group> {
     status: await source.admin.brokers.raftStatus(address)
   }))
   return Promise.any(requests).catch(() => requests[0]!)
-}
-
-async function raftOf(source: ClusterSource, broker: string): Promise<RaftStatus> {
-  return (await groupOf(source, broker)).status
 }
 
 /**

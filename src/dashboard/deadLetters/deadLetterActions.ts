@@ -97,17 +97,15 @@ const discardDeadLetters = action({
     const { translate } = scope
     const { group, ids, beforeMs } = selection
     const count = await countOf(selection, scope)
-    const scopeText =
-      beforeMs === undefined
-        ? []
-        : [translate('Those stored since {0} are kept.', zonedText(beforeMs))]
-    return [
-      translate('{0} does not receive {1} dead letters again.', group, count),
-      ...(ids === undefined
-        ? scopeText
-        : [translate('Selected: {0}', (await namesOf(selection, scope)).all)]),
+    const texts = [translate('{0} does not receive {1} dead letters again.', group, count)]
+    if (ids !== undefined)
+      texts.push(translate('Selected: {0}', (await namesOf(selection, scope)).all))
+    else if (beforeMs !== undefined)
+      texts.push(translate('Those stored since {0} are kept.', zonedText(beforeMs)))
+    texts.push(
       translate('They stay in the list, and can be resent individually until they expire.')
-    ]
+    )
+    return texts
   },
   commands: async ({ group, ids, beforeMs }) => {
     const end = ids === undefined ? (beforeMs ?? 'now') : undefined

@@ -32,43 +32,29 @@ const COLUMNS: Readonly<Record<string, Cell>> = {
  * fields select, however long decoding takes.
  */
 export function exportDeadLetters(source: ClusterSource, query: PageQuery): FileContent {
-  const group = query.of('group')
-  const ids = query.of('ids')
-  const rows =
-    ids === '' ? rowsByQuery(source, group, query) : rowsByIds(source, group, ids.split(','))
-  return { name: `${group}.xlsx`, type: SHEET_TYPE, parts: sheetFile(Object.keys(COLUMNS), rows) }
+  const parts = sheetFile(Object.keys(COLUMNS), rowsOf(source, query))
+  return { name: `${query.of('group')}.xlsx`, type: SHEET_TYPE, parts }
 }
 
 function rowOf(deadLetter: ReceivedMessage, reader: BodyReader): string[] {
   return Object.values(COLUMNS).map(cell => cell(deadLetter, reader))
 }
 
-async function* rowsByQuery(
-  source: ClusterSource,
-  group: string,
-  query: PageQuery
-): AsyncGenerator<readonly string[]> {
+async function* rowsOf(source: ClusterSource, query: PageQuery): AsyncGenerator<readonly string[]> {
   const reader = source.schemas.reader(Number.POSITIVE_INFINITY)
-  const topic = dlqTopic(group)
-  const key = query.of('key').trim()
-  if (key !== '')
+  const topic = dlqTopic(query.of('group'))
+  const [ids, key] = [query.of('ids'), query.of('key').trim()]
+  if (ids !== '')
+    for (const id of ids.split(',')) {
+      const deadLetter = await messageById(source, id)
+      if (deadLetter.queue.topic !== topic) throw new NotFoundError('No message {0}', [id])
+      await reader.yieldIfDue()
+      yield rowOf(deadLetter, reader)
+    }
+  else if (key !== '')
     for (const deadLetter of (await findByKeyOrId(source, topic, key)) ?? [])
       yield rowOf(deadLetter, reader)
   else
     for await (const part of scanBackwards(source, topic, query, { take: rowOf, reader }))
       yield* part?.values ?? []
-}
-
-async function* rowsByIds(
-  source: ClusterSource,
-  group: string,
-  ids: readonly string[]
-): AsyncGenerator<readonly string[]> {
-  const reader = source.schemas.reader(Number.POSITIVE_INFINITY)
-  for (const id of ids) {
-    const deadLetter = await messageById(source, id)
-    if (deadLetter.queue.topic !== dlqTopic(group)) throw new NotFoundError('No message {0}', [id])
-    await reader.yieldIfDue()
-    yield rowOf(deadLetter, reader)
-  }
 }

@@ -85,23 +85,17 @@ function jobsBody(jobs: Jobs, view: View): Html {
   const { state, counts, limit } = jobs
   const tab = (each: JobState): Html =>
     html`<a href="${to(jobsPath(group, topic), { state: each })}"${each === state ? html` aria-current="true"` : ''}>${translate(STATE_NAMES[each])} <b>${number(counts[each])}</b></a>`
+  const list = (): Html => {
+    if (state === 'dead') return deadBody(jobs, group, topic, view)
+    if (jobs.unlisted !== '') return html`<p class="empty">${jobs.unlisted}</p>`
+    const nextPath = to(jobsPath(group, topic), { state, after: jobs.next })
+    return jobTable(jobs, { group, state }, nextPath, view)
+  }
   return html`<p class="origin"><span>${translate('Group')}: ${groupLink(view, group)}${pauseMark(jobs.pause, view)}</span> <span>${translate('Topic')}: ${topicLink(view, topic)}</span></p>
 <p class="choices tabs">${JOB_STATES.map(tab)}</p>
 ${counts.isComplete ? '' : html`<p class="warn">${translate('There may be more: not all could be counted.')}</p>`}
 ${limit === null ? '' : html`<p class="notice held">${translate('Why jobs wait')}: ${limitText(limit, translate)}</p>`}
-${state === 'dead' ? deadBody(jobs, group, topic, view) : listBody(jobs, state, group, topic, view)}`
-}
-
-function listBody(
-  jobs: Jobs,
-  state: Exclude<JobState, 'dead'>,
-  group: string,
-  topic: string,
-  view: View
-): Html {
-  if (jobs.unlisted !== '') return html`<p class="empty">${jobs.unlisted}</p>`
-  const nextPath = view.to(jobsPath(group, topic), { state, after: jobs.next })
-  return jobTable(jobs, { group, state }, nextPath, view)
+${list()}`
 }
 
 function deadBody({ reasons, isByKey }: Jobs, group: string, topic: string, view: View): Html {

@@ -59,8 +59,7 @@ export const consumeMessage = action({
 function consumerResult(resultOf: ResultOf) {
   const result = resultOf(queryMsgById)
   if (result.type !== 'consumed') throw new Error('no consumer received the message')
-  const { type: _, ...response } = result
-  return response
+  return result
 }
 
 /** Returns the requested member of a group, else its first one. Rejects if it is not connected. */

@@ -204,12 +204,8 @@ const correctMessage = messageAction({
     // Browsers end each line of a form with CR LF.
     const hadReturns = (await bodyOf(source, named)).includes('\r')
     const text = hadReturns ? body : body.replaceAll('\r\n', '\n')
-    return [
-      commandLine(remedyCommands.resendMessage, {
-        ...(await messageOptions(source, named)),
-        body: text
-      })
-    ]
+    const options = await messageOptions(source, named)
+    return [commandLine(remedyCommands.resendMessage, { ...options, body: text })]
   }
 })
 

@@ -107,31 +107,28 @@ export class KnownSources implements Sources {
   }
 
   add(nameServers: string): Promise<void> {
-    return this.#changes.run(() => this.#add(nameOf(nameServers)))
+    return this.#changes.run(async () => {
+      const name = nameOf(nameServers)
+      if (this.#entries.has(name)) return
+      if (this.#entries.size >= ENTRIES_MAX) throw new TextError('The limit is {0}', [ENTRIES_MAX])
+      await this.#file.write([...this.#added, name])
+      this.#added.add(name)
+      this.#entries.set(name, await this.#open(name))
+    })
   }
 
   remove(name: string): Promise<void> {
-    return this.#changes.run(() => this.#remove(name))
-  }
-
-  async #add(name: string): Promise<void> {
-    if (this.#entries.has(name)) return
-    if (this.#entries.size >= ENTRIES_MAX) throw new TextError('The limit is {0}', [ENTRIES_MAX])
-    await this.#file.write([...this.#added, name])
-    this.#added.add(name)
-    this.#entries.set(name, await this.#open(name))
-  }
-
-  async #remove(name: string): Promise<void> {
-    const entry = this.#entries.get(name)
-    if (entry === undefined) throw new NotFoundError('No name servers {0}', [name])
-    if (!this.isAdded(name)) throw new TextError('{0} is in the configuration', [name])
-    await this.#file.write([...this.#added].filter(each => each !== name))
-    this.#added.delete(name)
-    this.#entries.delete(name)
-    if (this.#first === name) this.#first = this.names[0]!
-    await entry.close()
-    if (entry.history !== null) await this.#options.platform.disk.remove(entry.history)
+    return this.#changes.run(async () => {
+      const entry = this.#entries.get(name)
+      if (entry === undefined) throw new NotFoundError('No name servers {0}', [name])
+      if (!this.isAdded(name)) throw new TextError('{0} is in the configuration', [name])
+      await this.#file.write([...this.#added].filter(each => each !== name))
+      this.#added.delete(name)
+      this.#entries.delete(name)
+      if (this.#first === name) this.#first = this.names[0]!
+      await entry.close()
+      if (entry.history !== null) await this.#options.platform.disk.remove(entry.history)
+    })
   }
 
   isAdded(name: string): boolean {

@@ -64,20 +64,18 @@ export class Schemas {
   /** Keeps a topic's schema; null removes it. Rejects with TextError if it cannot be used. */
   set(topic: string, schema: Schema | null): Promise<void> {
     // Each change writes the whole file.
-    return this.#changes.run(() => this.#set(topic, schema))
-  }
-
-  async #set(topic: string, schema: Schema | null): Promise<void> {
-    const changed = new Map(Array.from(this.#entries, ([name, entry]) => [name, entry.schema]))
-    if (schema === null) changed.delete(topic)
-    else changed.set(topic, schema)
-    const sizes = Array.from(changed.values(), ({ text }) => text.length)
-    if (sizes.reduce((sum, size) => sum + size, 0) > ALL_MAX)
-      throw new TextError('There are too many schemas: delete some')
-    if (schema !== null) await this.check(schema)
-    await this.#file.write(Object.fromEntries(changed))
-    if (schema === null) this.#entries.delete(topic)
-    else this.#entries.set(topic, { schema, compiled: null })
+    return this.#changes.run(async () => {
+      const changed = new Map(Array.from(this.#entries, ([name, entry]) => [name, entry.schema]))
+      if (schema === null) changed.delete(topic)
+      else changed.set(topic, schema)
+      const sizes = Array.from(changed.values(), ({ text }) => text.length)
+      if (sizes.reduce((sum, size) => sum + size, 0) > ALL_MAX)
+        throw new TextError('There are too many schemas: delete some')
+      if (schema !== null) await this.check(schema)
+      await this.#file.write(Object.fromEntries(changed))
+      if (schema === null) this.#entries.delete(topic)
+      else this.#entries.set(topic, { schema, compiled: null })
+    })
   }
 
   /** Rejects with TextError if a schema cannot be used. */

@@ -48,17 +48,10 @@ export async function loadTopic(source: ClusterSource, query: PageQuery): Promis
   for (const location of configs) {
     const { address } = location
     const { offsetTable } = await admin.topics.stats(address, name)
-    for (const [
-      { brokerName, queueId },
-      { lastUpdateTimestamp, minOffset, maxOffset }
-    ] of offsetTable)
-      queues.push({
-        broker: brokerName,
-        queueId,
-        minOffset,
-        maxOffset,
-        lastMs: lastUpdateTimestamp
-      })
+    for (const [{ brokerName: broker, queueId }, range] of offsetTable) {
+      const { minOffset, maxOffset, lastUpdateTimestamp: lastMs } = range
+      queues.push({ broker, queueId, minOffset, maxOffset, lastMs })
+    }
     const groups = await admin.topics.consumerGroups(address, name)
     const stats = groups.map(group => admin.offsets.consumeStats(address, group, name))
     for (const [i, { offsetTable }] of (await Promise.all(stats)).entries()) {

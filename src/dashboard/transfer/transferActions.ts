@@ -87,10 +87,8 @@ export const importFile = action({
     for (const { subject = '', policies } of acls)
       for (const entry of policies.flatMap(({ entries }) => entries)) {
         const { resource: resources, decision } = entry
-        const [actions, sourceIp] = [
-          entry.actions.join(','),
-          entry.sourceIps.join(',') || undefined
-        ]
+        const actions = entry.actions.join(',')
+        const sourceIp = entry.sourceIps.join(',') || undefined
         lines.push(
           commandLine(updateAcl, { ...at, subject, resources, actions, decision, sourceIp })
         )

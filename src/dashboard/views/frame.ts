@@ -35,7 +35,6 @@ export interface Frame {
 export function document({ title, body, links }: RenderedPage, frame: Frame): RenderedPage['body'] {
   const { view, language, viewer, path, url } = frame
   const { translate, to } = view
-  const live = toggled(url, 'live', '1')
   const isReloading = frame.isLive && new URL(url).searchParams.has('live')
   const other = language === 'en' ? 'zh' : 'en'
   return html`<!doctype html>
@@ -53,7 +52,7 @@ ${viewer !== null && frame.hasSession ? html`<form method="post" action="${to('/
 ${body}
 </main>
 <footer>${viewer === null ? '' : html`<span>${frame.nameServers.join(', ')}</span> <span>${zonedText(frame.nowMs)}</span>`}
-${frame.isLive ? html`<a href="${live}">${isReloading ? translate('Stop updating') : translate('Update every {0} s', REFRESH_SECONDS)}</a>` : ''}</footer></body></html>`
+${frame.isLive ? html`<a href="${withField(url, 'live', isReloading ? null : '1')}">${isReloading ? translate('Stop updating') : translate('Update every {0} s', REFRESH_SECONDS)}</a>` : ''}</footer></body></html>`
 }
 
 /** Creates the field that searches all topics. The `/` key focuses it. */
@@ -66,15 +65,10 @@ function isAt(path: string, at: string): boolean {
   return path === at || (at !== '/' && path.startsWith(`${at}/`))
 }
 
-function withField(url: string, name: string, value: string): string {
+/** Returns the query of an address with one field changed; null removes it. */
+function withField(url: string, name: string, value: string | null): string {
   const fields = new URL(url).searchParams
-  fields.set(name, value)
-  return `?${fields}`
-}
-
-function toggled(url: string, name: string, value: string): string {
-  const fields = new URL(url).searchParams
-  if (!fields.has(name)) return withField(url, name, value)
-  fields.delete(name)
+  if (value === null) fields.delete(name)
+  else fields.set(name, value)
   return `?${fields}`
 }
