@@ -52,13 +52,8 @@ export async function findOldBrokers(
       ? new LedgerMember(remote.host, settings, client).address
       : `${remote.host}:${settings.get('haListenPort')}`
     const version = table.get('brokerVersionDesc') ?? 'unknown'
-    return {
-      remote,
-      settings,
-      version,
-      logAddress,
-      isMaster: settings.get('brokerRole') !== 'SLAVE'
-    }
+    const isMaster = settings.get('brokerRole') !== 'SLAVE'
+    return { remote, settings, version, logAddress, isMaster }
   }
   const named = await Promise.all(addresses.map(inspect))
   const { settings } = named[0]!

@@ -66,29 +66,20 @@ export class PopsInFlight {
     }
     if (typeof record !== 'object' || record === null || Array.isArray(record)) return
     const fields = record as JsonObject
-    const start = Number(fields['so'])
+    const startOffset = Number(fields['so'])
     const topic = String(fields['t'])
     const group = String(fields['c'])
     const queueId = Number(fields['q'])
-    const key = [group, topic, queueId, start, fields['pt']].join('\0')
+    const key = [group, topic, queueId, startOffset, fields['pt']].join('\0')
     const batch = this.#batches.get(key)
     if (tags === 'ck') {
       // After a failed retry, RocketMQ writes the checkpoint again for that one message.
-      const left = new Set([...(batch?.left ?? []), ...unackedOffsets(fields, start)])
+      const left = new Set([...(batch?.left ?? []), ...unackedOffsets(fields, startOffset)])
       const popTime = Number(fields['pt'])
       const dueMs = popTime + Number(fields['it'])
       const position = batch?.position ?? message.physicalOffset
-      if (left.size > 0)
-        this.#batches.set(key, {
-          group,
-          topic,
-          queueId,
-          startOffset: start,
-          popTime,
-          dueMs,
-          position,
-          left
-        })
+      const merged = { group, topic, queueId, startOffset, popTime, dueMs, position, left }
+      if (left.size > 0) this.#batches.set(key, merged)
       return
     }
     if (batch === undefined) return

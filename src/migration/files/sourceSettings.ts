@@ -123,29 +123,22 @@ export function parseSettings(files: SettingsFiles): SharedSettings {
     })
   }
   const groups = SubscriptionGroupWrapper.decode(files.groups)
-  const modes = MessageRequestModeSerializeWrapper.decode(files.modes).messageRequestModeMap
+  const { messageRequestModeMap } = MessageRequestModeSerializeWrapper.decode(files.modes)
+  const modes = new Map<string, RequestMode>()
+  for (const [topic, byGroup] of messageRequestModeMap)
+    for (const [group, { mode, popShareQueueNum }] of byGroup)
+      modes.set(`${topic}@${group}`, { mode, popShareQueueNum })
   return {
     topics,
     groups: [...groups.subscriptionGroupTable.values()].map(groupSettings),
     offsets: consumerOffsets(files.offsets),
     delays: new Map(DelayOffsetSerializeWrapper.decode(files.delays).offsetTable),
-    modes: new Map(
-      [...modes].flatMap(([topic, groups]) =>
-        [...groups].map(
-          ([group, { mode, popShareQueueNum }]) =>
-            [`${topic}@${group}`, { mode, popShareQueueNum }] as const
-        )
-      )
-    )
+    modes
   }
 }
 
-function mappingOf({
-  scope,
-  epoch,
-  totalQueues,
-  hostedQueues
-}: TopicQueueMappingDetail): QueueMapping {
+function mappingOf(detail: TopicQueueMappingDetail): QueueMapping {
+  const { scope, epoch, totalQueues, hostedQueues } = detail
   return { scope, epoch, totalQueues, queues: Object.fromEntries(hostedQueues) }
 }
 

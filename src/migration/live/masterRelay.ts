@@ -202,13 +202,10 @@ export class MasterRelay {
     return link
   }
 
-  #clientOf(link: Connection): Connection {
-    return (link.attachment as Caller).connection
-  }
-
   #toClient(request: RemotingCommand, link: Connection): null | Promise<RemotingCommand> {
-    if (!isOneway(request)) return this.#clientOf(link).invoke({ ...request }, TIMEOUT_MS)
-    this.#clientOf(link).oneway({ ...request })
+    const { connection } = link.attachment as Caller
+    if (!isOneway(request)) return connection.invoke({ ...request }, TIMEOUT_MS)
+    connection.oneway({ ...request })
     return null
   }
 

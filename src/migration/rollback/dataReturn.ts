@@ -1,20 +1,22 @@
 import type { MigrationContext } from '../../broker/index.ts'
-import { forEachConcurrently, getOrInsert } from '../../platform/index.ts'
+import { forEachConcurrently, getOrInsert, groupBy } from '../../platform/index.ts'
 import {
   type Balance,
   isSystemTopic,
+  RequestCode,
   type RollbackReport,
+  SYSTEM_GROUP_PREFIX,
   SystemTopic
 } from '../../protocol/index.ts'
 import type { ConsumerOffset } from '../../store/index.ts'
 import { assertBalanced } from '../balance.ts'
 import type { SharedSettings } from '../files/sourceSettings.ts'
 import type { Master } from '../live/masters.ts'
+import type { RemoteBroker } from '../live/remoteBroker.ts'
 import type { CutoverRecord } from '../live/state.ts'
 import { namesText } from '../verify/findings.ts'
 import { type Snapshot, storeSnapshot } from '../verify/side.ts'
 import type { StepProgress } from '../verify/verifyCopy.ts'
-import { byQueue, putOffsets } from './offsetsReturn.ts'
 import { PendingMessages } from './pendingMessages.ts'
 import { QueueReturn, type ReturnContext } from './queueReturn.ts'
 import { queueName } from './readBack.ts'
@@ -246,4 +248,35 @@ function takeSnapshot({ store, config }: MigrationContext): Snapshot {
     offset: Math.min(own.offset, store.tables.pops.oldestOffset(own))
   }))
   return { ...snapshot, offsets }
+}
+
+/** Groups the offsets of clients' groups by `topic/queueId`. */
+function byQueue(offsets: readonly ConsumerOffset[]): Map<string, ConsumerOffset[]> {
+  const ofClients = offsets.filter(({ group }) => !group.startsWith(SYSTEM_GROUP_PREFIX))
+  return groupBy(ofClients, queueName)
+}
+
+/**
+ * Commits offsets, and reads them back. RocketMQ 5.5.0 may lose one of a group's concurrent first
+ * commits for a topic (`ConsumerOffsetManager.commitOffset`), so the missing ones are repeated.
+ */
+async function putOffsets(master: RemoteBroker, offsets: readonly ConsumerOffset[]): Promise<void> {
+  const missing = async (): Promise<ConsumerOffset[]> => {
+    const { offsets: stored, groups } = await master.shared()
+    const key = (o: ConsumerOffset): string => `${o.group} ${o.topic}/${o.queueId} ${o.offset}`
+    const known = new Set(stored.map(key))
+    const names = new Set(groups.map(({ groupName }) => groupName))
+    // RocketMQ 5 rejects the offsets of a deleted group.
+    return offsets.filter(offset => names.has(offset.group) && !known.has(key(offset)))
+  }
+  for (let left = await missing(); left.length > 0; ) {
+    await forEachConcurrently(left, async ({ group, topic, queueId, offset }) => {
+      const fields = { consumerGroup: group, topic, queueId, commitOffset: offset }
+      await master.request(RequestCode.UPDATE_CONSUMER_OFFSET, fields)
+    })
+    const before = left.length
+    left = await missing()
+    if (left.length >= before)
+      throw new Error(`RocketMQ has not kept the offset of ${left[0]!.group} in ${left[0]!.topic}`)
+  }
 }

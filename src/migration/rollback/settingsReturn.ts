@@ -98,13 +98,10 @@ export class SettingsReturn {
     for (const [key, mode] of modes) {
       if (JSON.stringify(mode) === JSON.stringify(this.#modes.get(key))) continue
       const at = key.lastIndexOf('@')
-      const body = { ...mode, topic: key.slice(0, at), consumerGroup: key.slice(at + 1) }
+      const fields = { ...mode, topic: key.slice(0, at), consumerGroup: key.slice(at + 1) }
+      const body = Buffer.from(JSON.stringify(fields))
       // RocketMQ 4 has no such request, and its consumers pull.
-      await this.#master.call(
-        RequestCode.SET_MESSAGE_REQUEST_MODE,
-        {},
-        Buffer.from(JSON.stringify(body))
-      )
+      await this.#master.call(RequestCode.SET_MESSAGE_REQUEST_MODE, {}, body)
     }
     this.#modes = modes
   }

@@ -12,11 +12,12 @@ export async function returnUsers(context: MigrationContext, broker: RemoteBroke
   const settings = await broker.settings()
   if (!hasUsers(settings) || !context.config.values.authenticationEnabled) return
   const { auth, config } = context
+  const isOwn = (name: string): boolean => name === config.settings.innerCredentials?.accessKey
   const { users, acls } = await readUsers(broker, settings)
   for (const { username, password, isSuper, enabled } of auth.users('')) {
     const known = users.get(username)
     // Any change would lock this group out before the rollback is complete.
-    if (username === config.settings.innerCredentials?.accessKey) continue
+    if (isOwn(username)) continue
     if (known === undefined || !hasUser(context, known)) {
       const code = known === undefined ? RequestCode.AUTH_CREATE_USER : RequestCode.AUTH_UPDATE_USER
       const userType = isSuper ? 'Super' : 'Normal'
@@ -32,9 +33,6 @@ export async function returnUsers(context: MigrationContext, broker: RemoteBroke
       await broker.request(RequestCode.AUTH_CREATE_ACL, { subject }, AclInfo.encode(acl))
   }
   for (const username of users.keys())
-    if (
-      auth.user(username) === undefined &&
-      username !== config.settings.innerCredentials?.accessKey
-    )
+    if (auth.user(username) === undefined && !isOwn(username))
       await broker.request(RequestCode.AUTH_DELETE_USER, { username })
 }

@@ -124,10 +124,6 @@ export class HaLink extends ReceiveQueue implements LogLink {
     return Promise.resolve(true)
   }
 
-  close(): void {
-    this.fail(new Error('closed'))
-  }
-
   #checkIdle(): void {
     // The socket is paused meanwhile.
     if (this.isFull) this.#receivedMs = this.#clock.monotonicMs()

@@ -86,10 +86,6 @@ export class LedgerLink extends ReceiveQueue implements LogLink {
     )
   }
 
-  close(): void {
-    this.fail(new Error('closed'))
-  }
-
   async #run(): Promise<void> {
     while (!this.hasFailed) {
       if (this.isFull) await this.drained()

@@ -80,6 +80,10 @@ export class ReceiveQueue {
     })
   }
 
+  close(): void {
+    this.fail(new Error('closed'))
+  }
+
   fail(error: Error): void {
     this.#failure ??= error
     this.#reader?.reject(error)
