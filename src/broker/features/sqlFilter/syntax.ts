@@ -54,14 +54,15 @@ export type ConditionNode =
       readonly depth: number
     }
 
-/** Any part of an expression. */
-export type Node =
-  | NumberNode
+/** `nothing` is a unary minus before something other than a number: always null. */
+type OtherNode =
   | ConditionNode
   | { readonly kind: 'property'; readonly name: string; readonly depth: number }
   | { readonly kind: 'string'; readonly value: string; readonly depth: number }
-  /** `nothing` is a unary minus before something other than a number: always null. */
   | { readonly kind: 'nothing'; readonly operand: Node; readonly depth: number }
+
+/** Any part of an expression. */
+export type Node = OtherNode | NumberNode
 
 export function isNumber(node: Node): node is NumberNode {
   return node.kind === 'int' || node.kind === 'long' || node.kind === 'double'
@@ -92,6 +93,10 @@ export function nodeText(node: Node): string {
     const digits = constantText(node).replace(/^-/, '')
     return `${'(- '.repeat(node.minuses)}${digits}${')'.repeat(node.minuses)}`
   }
+  return textOf(node)
+}
+
+function textOf(node: OtherNode): string {
   switch (node.kind) {
     case 'property':
     case 'cast':
