@@ -73,7 +73,8 @@ export function isHoldingTopic(topic: string): boolean {
 
 /** Whether brokers create the topic for a group: its retry and dead-letter topics. */
 export function isGroupTopic(topic: string): boolean {
-  return topic.startsWith(RETRY_PREFIX) || topic.startsWith(DLQ_PREFIX)
+  // Each send asks, and the first comparison is the cheapest.
+  return topic[0] === '%' && (topic.startsWith(RETRY_PREFIX) || topic.startsWith(DLQ_PREFIX))
 }
 
 /** The group that tools and consoles use to inspect messages. */

@@ -24,6 +24,9 @@ const DELAY_MS_MAX = 2_000
 /** Maximum number of an account's reads that are delayed at a time. */
 const DEFERRED_MAX = 2_048
 
+/** Allowance of the send rates that is used between two readings of the clock, at most, ms. */
+const UNTIMED_MS_MAX = 1
+
 /** Commands that are neither rejected nor slowed beyond the quota: a rate, and a burst in ms. */
 const FREE_BYTES_PER_SECOND = 4_096
 const FREE_BURST_MS = 60_000
@@ -81,8 +84,9 @@ export class AccountUsage {
   /** null until it writes beyond its storage quota. */
   debts: Debts | null = null
   readonly #host: UsageHost
-  /** Without a limit, a send does not read the clock. */
   #limitsSends: boolean = false
+  /** The monotonic time that a send has read last, and the allowance that was used since, ms. */
+  readonly #timed = { atMs: 0, sinceMs: UNTIMED_MS_MAX }
   /** Whether its sends may be ahead of a rate. */
   #isSlowed: boolean = false
   #deferred = 0
@@ -137,13 +141,25 @@ export class AccountUsage {
       this.#isSlowed = false
       return 0
     }
-    const nowMs = this.#host.clock.monotonicMs()
+    const nowMs = this.#sendTimeMs(messages, bytes)
     this.sentBytes.useFor(flow, bytes, nowMs)
     this.sentMessages.useFor(flow, messages, nowMs)
     this.#isSlowed = this.sentBytes.debtMs(nowMs) + this.sentMessages.debtMs(nowMs) > 0
     if (!this.#isSlowed) return 0
     this.delays += 1
     return Math.min(this.sendWaitMs(flow), DELAY_MS_MAX)
+  }
+
+  /** Returns the time for a send. Reading the clock for each would cost more than counting it. */
+  #sendTimeMs(messages: number, bytes: number): number {
+    const { sendBytesPerSecond, sendMessagesPerSecond } = this.limits
+    const timed = this.#timed
+    timed.sinceMs += 1_000 * Math.max(bytes / sendBytesPerSecond, messages / sendMessagesPerSecond)
+    if (this.#isSlowed || timed.sinceMs >= UNTIMED_MS_MAX) {
+      timed.atMs = this.#host.clock.monotonicMs()
+      timed.sinceMs = 0
+    }
+    return timed.atMs
   }
 
   /** Returns whether a command is within the allowance. */

@@ -44,6 +44,8 @@ export class Ledger {
   readonly #entries = new Map<string, Entry>()
   /** Accounts that were rejected since the last review. */
   readonly #rejected = new Set<string>()
+  /** The last result of `#find`, which each send calls twice. */
+  #last: Entry | undefined
 
   constructor(store: Store, term: LeaderTerm, clock: Clock) {
     this.#store = store
@@ -53,7 +55,7 @@ export class Ledger {
   }
 
   of(account: string): number {
-    return this.#entries.get(account)?.bytes ?? 0
+    return this.#find(account)?.bytes ?? 0
   }
 
   accounts(): Iterable<string> {
@@ -62,7 +64,7 @@ export class Ledger {
 
   /** Counts appended bytes. `quota` is the account's limit, which may be infinite. */
   add(account: string, bytes: number, quota: number): void {
-    const entry = this.#entries.get(account) ?? this.#newEntry(account, [])
+    const entry = this.#find(account) ?? this.#newEntry(account, [])
     entry.bytes += bytes
     entry.unsaved += bytes
     if (entry.unsaved < UNSAVED_BYTES_MIN) return
@@ -73,7 +75,7 @@ export class Ledger {
 
   /** Refunds bytes that were counted for a message at this log position. */
   refund(account: string, position: number, bytes: number): void {
-    const entry = this.#entries.get(account)
+    const entry = this.#find(account)
     if (entry === undefined) return
     const part = entry.parts.find(([endPosition]) => endPosition > position)
     const refunded = Math.min(bytes, part?.[2] ?? entry.unsaved)
@@ -84,7 +86,7 @@ export class Ledger {
 
   /** Like `save`, for a rejection. A flood of them must not make the leader write for each. */
   rejected(account: string): void {
-    const entry = this.#entries.get(account)
+    const entry = this.#find(account)
     if (entry === undefined || this.#rejected.has(account) || entry.unsaved === 0) return
     this.#rejected.add(account)
     this.save(account)
@@ -92,7 +94,7 @@ export class Ledger {
 
   /** Writes the account's sum to the log soon, unless it is there. */
   save(account: string): void {
-    const entry = this.#entries.get(account)
+    const entry = this.#find(account)
     if (entry === undefined || entry.isSaving || (entry.unsaved === 0 && !entry.isStale)) return
     entry.isSaving = true
     // The caller may be in the middle of an append.
@@ -118,6 +120,12 @@ export class Ledger {
       if (entry.bytes === 0 || nowMs - entry.savedMs >= saveMs) this.save(entry.account)
       if (entry.bytes === 0 && !entry.isSaving) this.#entries.delete(entry.account)
     }
+    this.#last = undefined
+  }
+
+  #find(account: string): Entry | undefined {
+    if (this.#last?.account !== account) this.#last = this.#entries.get(account)
+    return this.#last
   }
 
   #newEntry(account: string, parts: Part[]): Entry {

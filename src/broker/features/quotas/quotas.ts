@@ -57,6 +57,8 @@ export class Quotas implements Metering {
   readonly #changes = new Mutex()
   /** Increases when quotas or accounts may have changed. */
   #revision = 0
+  /** The last result of `of`, which each send calls several times. */
+  #last: AccountUsage | undefined
   #term: LeaderTerm | null = null
   #storage: AccountStorage | null = null
   #sampling: Timer | null = null
@@ -124,8 +126,10 @@ export class Quotas implements Metering {
   /** Returns the usage of an account; null for '' and for one that does not exist. */
   of(account: string): AccountUsage | null {
     if (account === '') return null
-    const known = this.#accounts.get(account)
-    return known?.revision === this.#revision ? known : this.#refresh(account)
+    if (this.#last?.name !== account) this.#last = this.#accounts.get(account)
+    if (this.#last?.revision === this.#revision) return this.#last
+    this.#last = undefined
+    return this.#refresh(account)
   }
 
   /**
@@ -238,7 +242,7 @@ export class Quotas implements Metering {
       usage.lastTopic = topic
     }
     // Java's orderly consumer sends its dead letters itself, and its queue waits meanwhile.
-    if (isRetry || topic.topicName.startsWith(DLQ_PREFIX))
+    if (isRetry || (isGroupTopic(topic.topicName) && topic.topicName.startsWith(DLQ_PREFIX)))
       return storage.rejection(usage, bytes, true, 'copy')
     return storage.rejection(usage, bytes, false)
   }

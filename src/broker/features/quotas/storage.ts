@@ -143,7 +143,8 @@ export class AccountStorage implements Meter {
   }
 
   charge(payer: Payer, bytes: number, message?: MessageInput, size = 0): void {
-    const sender = message === undefined ? null : this.#usageOf(this.#accountOf(message) ?? '')
+    const account = message && (message.account || this.#accountOf(message))
+    const sender = this.#usageOf(account ?? '')
     if (sender !== null) this.#chargeMessage(sender, message!, size, bytes)
     else if ('length' in payer) this.#share(payer, bytes + size)
     else this.#chargeCommand(this.#accountOf(payer) ?? '', bytes + size)
@@ -237,8 +238,9 @@ export class AccountStorage implements Meter {
     const hasWaited = original !== undefined && isHoldingTopic(storedTopicOf(original))
     if (hasWaited && this.#isCounted(original))
       this.ledger.refund(usage.name, getPhysicalOffset(original, 0), original.length)
-    this.#add(usage, size + overhead, isHoldingTopic(topic) ? size : 0)
-    if (!hasWaited && isGroupTopic(this.#realTopicOf(topic, message.properties)))
+    const waits = isHoldingTopic(topic)
+    this.#add(usage, size + overhead, waits ? size : 0)
+    if (!hasWaited && isGroupTopic(waits ? this.#realTopicOf(topic, message.properties) : topic))
       this.#slowIfOver(usage, account ? 'copy' : 'retry', size)
   }
 
