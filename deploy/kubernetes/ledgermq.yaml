@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: ledgermq
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ledgermq
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: ledgermq-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: ledgermq-0.6.0
 spec:
   maxUnavailable: 1
   selector:
@@ -32,8 +32,8 @@ metadata:
     app.kubernetes.io/instance: ledgermq
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ledgermq
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: ledgermq-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: ledgermq-0.6.0
 spec:
   maxUnavailable: 1
   selector:
@@ -54,8 +54,8 @@ metadata:
     app.kubernetes.io/instance: ledgermq
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ledgermq
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: ledgermq-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: ledgermq-0.6.0
 spec:
   maxUnavailable: 1
   selector:
@@ -75,8 +75,8 @@ metadata:
     app.kubernetes.io/instance: ledgermq
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ledgermq
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: ledgermq-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: ledgermq-0.6.0
 ---
 # Source: ledgermq/templates/brokers.yaml
 apiVersion: v1
@@ -89,8 +89,8 @@ metadata:
     app.kubernetes.io/instance: ledgermq
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ledgermq
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: ledgermq-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: ledgermq-0.6.0
 stringData:
   broker.conf: |
     brokerClusterName=DefaultCluster
@@ -277,8 +277,8 @@ metadata:
     app.kubernetes.io/instance: ledgermq
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ledgermq
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: ledgermq-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: ledgermq-0.6.0
 stringData:
   rmq-proxy.json: '{"proxyMode":"cluster","remotingAccessAddr":"ledgermq-proxy.default.svc"}'
   start.sh: |
@@ -448,8 +448,8 @@ metadata:
     app.kubernetes.io/instance: ledgermq
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ledgermq
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: ledgermq-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: ledgermq-0.6.0
 stringData:
   namesrv.conf: ""
   start.sh: |
@@ -618,8 +618,8 @@ metadata:
     app.kubernetes.io/instance: ledgermq
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ledgermq
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: ledgermq-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: ledgermq-0.6.0
 rules:
   - apiGroups: [apps]
     resources: [statefulsets]
@@ -643,8 +643,8 @@ metadata:
     app.kubernetes.io/instance: ledgermq
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ledgermq
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: ledgermq-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: ledgermq-0.6.0
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: ledgermq }
 subjects:
   - { kind: ServiceAccount, name: ledgermq, namespace: "default" }
@@ -661,8 +661,8 @@ metadata:
     app.kubernetes.io/instance: ledgermq
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ledgermq
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: ledgermq-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: ledgermq-0.6.0
 spec:
   type: ClusterIP
   publishNotReadyAddresses: true
@@ -685,8 +685,8 @@ metadata:
     app.kubernetes.io/instance: ledgermq
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ledgermq
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: ledgermq-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: ledgermq-0.6.0
     ledgermq/metrics: "true"
 spec:
   type: ClusterIP
@@ -712,8 +712,8 @@ metadata:
     app.kubernetes.io/instance: ledgermq
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ledgermq
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: ledgermq-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: ledgermq-0.6.0
 spec:
   type: ClusterIP
   selector:
@@ -735,8 +735,8 @@ metadata:
     app.kubernetes.io/instance: ledgermq
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ledgermq
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: ledgermq-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: ledgermq-0.6.0
 spec:
   type: ClusterIP
   selector:
@@ -757,8 +757,8 @@ metadata:
     app.kubernetes.io/instance: ledgermq
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ledgermq
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: ledgermq-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: ledgermq-0.6.0
 spec:
   type: ClusterIP
   clusterIP: None
@@ -780,8 +780,8 @@ metadata:
     app.kubernetes.io/instance: ledgermq
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ledgermq
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: ledgermq-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: ledgermq-0.6.0
 spec:
   replicas: 2
   selector:
@@ -831,7 +831,7 @@ spec:
         whenUnsatisfiable: ScheduleAnyway
       containers:
         - name: proxy
-          image: "ledgermq:0.5.0"
+          image: "ledgermq:0.6.0"
           imagePullPolicy: IfNotPresent
           command:
           - sh
@@ -892,8 +892,8 @@ metadata:
     app.kubernetes.io/instance: ledgermq
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ledgermq
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: ledgermq-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: ledgermq-0.6.0
 spec:
   replicas: 3
   serviceName: ledgermq-members
@@ -955,7 +955,7 @@ spec:
         whenUnsatisfiable: ScheduleAnyway
       containers:
         - name: broker
-          image: "ledgermq:0.5.0"
+          image: "ledgermq:0.6.0"
           imagePullPolicy: IfNotPresent
           command:
           - sh
@@ -1030,8 +1030,8 @@ metadata:
     app.kubernetes.io/instance: ledgermq
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ledgermq
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: ledgermq-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: ledgermq-0.6.0
 spec:
   replicas: 2
   serviceName: ledgermq-namesrv-pods
@@ -1087,7 +1087,7 @@ spec:
         whenUnsatisfiable: ScheduleAnyway
       containers:
         - name: namesrv
-          image: "ledgermq:0.5.0"
+          image: "ledgermq:0.6.0"
           imagePullPolicy: IfNotPresent
           command:
           - sh

@@ -2,7 +2,7 @@ apiVersion: v2
 name: ledgermq
 description: RocketMQ-compatible message brokers on a Raft log
 type: application
-version: 0.5.0
-appVersion: 0.5.0
+version: 0.6.0
+appVersion: 0.6.0
 kubeVersion: '>=1.27.0-0'
 keywords: [rocketmq, mqtt, amqp, jms, messaging, raft]
