@@ -19,7 +19,7 @@ case "$1" in
     ;;
   rust)
     cp -r "$from/Cargo.toml" "$from/src" "$to"
-    cargo build -q --manifest-path "$to/Cargo.toml"
+    cargo build -q --manifest-path "$to/Cargo.toml" --target-dir "$to/target"
     # It logs every message to the terminal.
     printf '#!/bin/sh\nexec "%s" "$@" 2>"%s/$2.log"\n' "$to/target/debug/interop" "$to" >"$to/client"
     chmod +x "$to/client"

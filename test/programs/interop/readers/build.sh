@@ -43,7 +43,7 @@ case "$1" in
     ;;
   rust)
     cp -r "$here/." "$out"
-    cargo build -q --manifest-path "$out/Cargo.toml"
+    cargo build -q --manifest-path "$out/Cargo.toml" --target-dir "$out/target"
     ;;
 esac
 touch "$out/built"
