@@ -115,6 +115,23 @@ export interface FuzzInput {
   command: RemotingCommand | null
 }
 
+function commandIn(frame: Buffer): RemotingCommand {
+  const reader = new FrameReader()
+  reader.push(Buffer.from(frame))
+  return decodeCommand(reader.next()!)
+}
+
+/**
+ * Renames the broker group of a recorded request to a name server. The target has the recorded
+ * name, and a valid request to unregister it or to make it read-only would rightly stop its sends.
+ */
+function forOtherGroup(frame: Buffer): Buffer {
+  const command = commandIn(frame)
+  if (command.extFields?.['brokerName'] === undefined) return frame
+  command.extFields['brokerName'] = 'fuzzed-0'
+  return Buffer.concat(encodeCommand(command))
+}
+
 /** Makes requests that are wrong in every way that is known, from recorded ones and from nothing. */
 export class FrameMaker {
   readonly #random: SeededRandom
@@ -133,7 +150,7 @@ export class FrameMaker {
         request: { frame: string }
       }[]
       for (const { request } of exchanges.slice(0, 6))
-        this.#recorded.push(Buffer.from(request.frame, 'base64'))
+        this.#recorded.push(forOtherGroup(Buffer.from(request.frame, 'base64')))
     }
   }
 
@@ -168,9 +185,7 @@ export class FrameMaker {
 
   #recordedCommand(): RemotingCommand {
     for (;;) {
-      const reader = new FrameReader()
-      reader.push(Buffer.from(this.#random.pick(this.#recorded)))
-      const command = decodeCommand(reader.next()!)
+      const command = commandIn(this.#random.pick(this.#recorded))
       if (!this.#isWaste(command.code)) return command
     }
   }
