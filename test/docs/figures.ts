@@ -12,17 +12,6 @@ import { allSuites } from '../runner/suites.ts'
 import { CHINESE, ENGLISH, failoverTable, failoverTrials } from './failoverTable.ts'
 import { code, table } from './markdown.ts'
 
-/** A run of `scripts/suite.sh`, in test/docs/results/runs.json. */
-interface Run {
-  readonly table: string
-  readonly check: string
-  readonly command: string
-  readonly commit: string
-  readonly runs: number
-  readonly unit: string
-  readonly failed: number
-}
-
 /** A line that `scripts/suite.sh search` writes at the end of a target. */
 interface Search {
   readonly commit: string
@@ -42,6 +31,7 @@ const PEER_FILES = ['rocketmq5', 'rocketmq5-async', 'rocketmq', 'nats', 'kafka']
 const TARGETS: Readonly<Record<string, string>> = {
   core: 'bare Raft cores',
   cluster: 'clusters with the job client',
+  healthy: 'healthy clusters with default settings',
   bucket: 'clusters with tiered storage',
   scaling: 'clusters that add and drain groups',
   forks: 'restores and site failovers',
@@ -233,19 +223,6 @@ function sizingTable(): string {
   )
 }
 
-function runsTable(name: string): string {
-  const rows = json<Run[]>('test/docs/results/runs.json')
-    .filter(each => each.table === name)
-    .map(({ check, command, commit, runs, unit, failed }) => [
-      check,
-      code(command),
-      commit,
-      `${whole(runs)} ${unit}`,
-      lost(whole(failed), failed > 0)
-    ])
-  return table(['check', 'suite', 'commit', 'size', 'failed'], rows)
-}
-
 /** Lists the suites of the long schedules by the last result of their steps. */
 function stepsTable(): string {
   const results = jsonLines<StepResult>('test/docs/results/steps.jsonl')
@@ -303,9 +280,6 @@ const TABLES: Readonly<Record<string, () => string>> = {
   jobs: jobsTable,
   kinds: kindsTable,
   sizing: sizingTable,
-  release: () => runsTable('release'),
-  previous: () => runsTable('previous'),
-  earlier: () => runsTable('earlier'),
   failover: () => failoverTable(ENGLISH),
   'failover-zh': () => failoverTable(CHINESE),
   steps: stepsTable,

@@ -1,5 +1,5 @@
 // tier: thorough (takes seconds)
-import { readFileSync } from 'node:fs'
+import { readFileSync, statSync } from 'node:fs'
 import t from 'tap'
 import { serving, startBroker } from '../broker/helpers.ts'
 import { declaredMetrics, referencePages } from './reference.ts'
@@ -12,6 +12,11 @@ t.test('the generated pages and figures are up to date', async t => {
       `${path} matches the code and the raw data; if not, run "npm run docs:reference"`
     )
   }
+})
+
+t.test('the changelog and the test results do not grow into diaries', async t => {
+  t.ok(statSync('CHANGELOG.md').size <= 12_000, 'the changelog has at most 12 KB')
+  t.ok(statSync('docs/internals/test-results.md').size <= 8_000, 'the results have at most 8 KB')
 })
 
 t.test('the metrics page lists every metric that a broker exports', async t => {

@@ -1,4 +1,4 @@
-/** The long runs, which check that nothing grows. See docs/internals/test-results.md. */
+/** The long runs, which check that nothing grows. See docs/internals/coverage.md. */
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
