@@ -243,7 +243,10 @@ function repairFaults(s: RaftState, entries: readonly EntrySummary[], from: numb
 export function repairInPlace(s: RaftState, entry: EntrySummary): void {
   if (s.log.isBeingRewritten(entry.index)) return
   s.emit({ kind: 'rewrite', writeSeq: s.log.rewriteIssued(entry), index: entry.index })
-  if (entry.configuration !== null) s.configurationChanged()
+  if (entry.configuration === null) return
+  // A superseded one would make a recovery wait for voters that were removed long ago (R-D6w).
+  s.log.dropConfigurationsBefore(s.notifiedConfigurationIndex)
+  s.configurationChanged()
 }
 
 /**

@@ -168,5 +168,10 @@ export const FORMER_BUGS: readonly Mutant[] = [
     'raft/node/clocks/groupClock',
     ' && this.#median(ownMs) !== unchangedMs',
     ''
+  ]),
+  undone('P30', 'a repair restores a superseded configuration', 'raft/core/golden', [
+    'raft/core/follower',
+    's.log.dropConfigurationsBefore(s.notifiedConfigurationIndex)',
+    ''
   ])
 ]
