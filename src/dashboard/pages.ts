@@ -58,7 +58,7 @@ export const PAGES: readonly Page[] = [
   ...AUDIT_PAGES
 ]
 
-/** What the API returns as JSON: the data of each page, and data without a page. */
+/** The JSON endpoints of the API: the data of each page, and data without a page. */
 export const DATA: readonly Data[] = [...PAGES, HISTORY]
 
 export const ACTIONS: readonly Action[] = [
