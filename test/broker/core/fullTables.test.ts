@@ -43,7 +43,7 @@ for (const name of TABLE_NAMES)
     occupy(broker)
     const tables = new Tables(t, broker.address)
     const counts = await tables.fill([name])
-    t.ok(fullness(broker) > 0.8 && fullness(broker) < 1.1, `${fullness(broker)}, ${counts[name]}`)
+    t.ok(fullness(broker) > 0.8 && fullness(broker) < 1, `${fullness(broker)}, ${counts[name]}`)
     await tables.consume(broker.address)
     await tables.verify()
   })
@@ -62,7 +62,7 @@ t.test('all tables together fit into the smallest member, and survive a failover
   for (const { platform } of brokers) platform.memory.shares.state.track(() => 2 * 2 ** 20)
   const tables = new Tables(t, leader.address)
   await tables.fill(TABLE_NAMES, 16)
-  t.ok(fullness(brokers[smallest]!) < 1.1, `${fullness(brokers[smallest]!)}`)
+  t.ok(fullness(brokers[smallest]!) < 1, `${fullness(brokers[smallest]!)}`)
   await halt(leader)
   const others = brokers.filter(broker => broker !== leader)
   await tables.consume((await leaderOf(others)).address)
@@ -77,7 +77,17 @@ t.test('a group whose commit was rejected skips no message', async t => {
   const tables = new Tables(t, broker.address)
   await tables.createTopic('T', 512)
   await tables.createGroup('G')
+  // More than the table's guaranteed part, of which commits would leave some to other groups.
+  const offsets = Array.from({ length: 500 }, (_, queueId) => ({
+    group: 'G',
+    topic: 'T',
+    queueId,
+    offset: 0
+  }))
+  await broker.term.execute({ type: 'setOffsets', offsets }, CLUSTER)
   broker.platform.memory.shares.state.track(() => 2 ** 30)
+  // Only a large request is certain to measure the share again.
+  t.equal((await tables.createTopic('Large', 512)).code, 1)
   const commit = (queueId: number, commitOffset = 0, consumerGroup = 'G') =>
     tables.client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, {
       consumerGroup,
@@ -86,7 +96,6 @@ t.test('a group whose commit was rejected skips no message', async t => {
       commitOffset,
       bname: 'b'
     })
-  await Promise.all(Array.from({ length: 500 }, (_, queueId) => commit(queueId)))
   t.match(await commit(511), { code: 1, remark: /memory for tables is full/ })
   t.equal((await commit(0, 1)).code, 0, 'an existing offset still moves')
   await until(() => precedesTopic(broker.store, 'G', 'T'))
