@@ -11,6 +11,7 @@ import importlib
 import os
 import subprocess
 import sys
+import time
 import unittest
 
 MODULES = ("client_test", "client_test5")
@@ -37,9 +38,26 @@ def cases(module):
     return names + [name for name in ("will_message_test",) if hasattr(module.Test, name)]
 
 
+def await_subacks(client_class):
+    """Makes `subscribe` return only after its SUBACK. CASE_SECONDS limits the wait."""
+    subscribe = client_class.subscribe
+
+    def subscribe_and_wait(client, *arguments):
+        packet_id = subscribe(client, *arguments)
+        while not any(acked == packet_id for acked, _ in client.callback.subscribeds):
+            time.sleep(0.01)
+        return packet_id
+
+    client_class.subscribe = subscribe_and_wait
+
+
 def run_one(folder, port, name):
     module_name, case = name.split(".")
     module = load(folder, module_name, port)
+    # In commit 9d7bb80, this case publishes on one connection without waiting for the SUBACK on
+    # the other. MQTT does not order them, so the message can rightly find no subscriber.
+    if case == "test_subscribe_options":
+        await_subacks(module.mqtt_client.Client)
     # As a suite, since its class sets up the clients.
     result = unittest.TextTestRunner().run(unittest.TestSuite([module.Test(case)]))
     # Threads of the suite's clients may still wait for packets.
