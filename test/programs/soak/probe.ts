@@ -65,7 +65,7 @@ export async function usageAt(path: string): Promise<Usage> {
   return JSON.parse(await text(connect(path)))
 }
 
-/** Records the large allocations of the two kinds that pools and rings use. */
+/** Records the large allocations of the three kinds that pools and rings use. */
 function watchBlocks(): void {
   const watched = <View extends ArrayBufferView>(view: View): View => {
     if (view.byteLength >= BLOCK_BYTES_MIN) blocks.push(new WeakRef(view.buffer))
@@ -78,6 +78,14 @@ function watchBlocks(): void {
       const array: Float64Array = Reflect.construct(type, args)
       // With other arguments it may be a view of existing memory.
       return typeof args[0] === 'number' ? watched(array) : array
+    }
+  })
+  // Each read thread has one, from its first read on.
+  globalThis.SharedArrayBuffer = new Proxy(SharedArrayBuffer, {
+    construct(type, args) {
+      const memory: SharedArrayBuffer = Reflect.construct(type, args)
+      blocks.push(new WeakRef(memory))
+      return memory
     }
   })
 }
