@@ -100,6 +100,19 @@ t.test('each message of a batch needs the permission of its user at its address'
   t.equal(broker.topics.find('Missing'), undefined)
 })
 
+t.test('a server that names a client without an IP address is told so', async t => {
+  const query = Buffer.from(JSON.stringify({ accessKey: 'shop', address: '' }))
+  t.match(await server.invoke(RequestCode.CHECK_ACCESS, {}, query), {
+    code: ResponseCode.SYSTEM_ERROR,
+    remark: "the query's address is not an IP address"
+  })
+  t.match(await server.invoke(RequestCode.CHECK_ACCESS, { client: 'shop.example:1' }), {
+    code: ResponseCode.SYSTEM_ERROR,
+    remark: 'the field client has no IP address'
+  })
+  await t.resolves(server.put('Orders', 'm'), 'the connection keeps its own address')
+})
+
 t.test('a broker reports the checks in effect, not those after its next start', async t => {
   broker.config.update([['authorizationEnabled', 'false']])
   const { extFields } = await server.invoke(RequestCode.CHECK_ACCESS, {})

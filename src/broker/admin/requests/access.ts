@@ -9,8 +9,10 @@ import {
   DataVersion,
   encodeHost,
   fileVersionsText,
+  isNumeric,
   isTextSignedWith,
   type Origin,
+  ProtocolError,
   parseHostText,
   type RemotingCommand,
   request as remotingRequest,
@@ -174,6 +176,8 @@ export const checkAccess: Handlers<SecurityContext> = {
     if (client !== null) {
       const denial = broker.gate.checkPermissions(sender, broker.gate.operating)
       if (denial !== null) return denial
+      if (!isNumeric(client.address))
+        throw new ProtocolError('LMQ_BAD_HEADER', 'the field client has no IP address')
       connection.actFor(client.address, client.port, false)
     }
     if (header.demands !== undefined) broker.gate.expectEnforcement()
@@ -201,6 +205,8 @@ function rejectionOf(
   proxy: Sender,
   { gate, accountChanges }: SecurityContext
 ): HandlerResult {
+  if (!isNumeric(address))
+    throw new ProtocolError('LMQ_BAD_BODY', "the query's address is not an IP address")
   // Other users could guess passwords without a pause, by naming ever new addresses.
   const isOperator = gate.allows(proxy, gate.operating[0]!)
   const claimed = isRecheck === true ? null : address
