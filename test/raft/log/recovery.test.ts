@@ -693,6 +693,58 @@ t.test(
   }
 )
 
+t.test('a large last segment', async t => {
+  const MIB = 1024 * 1024
+  const options = { segmentBytes: 256 * MIB, tailCacheBytes: 0 }
+  /** Writes and commits 100 entries of 1 MiB. */
+  async function written(): Promise<Dead & { process: Process }> {
+    const disk = new MemoryDisk()
+    const process = await Process.start(disk, options)
+    const made: Entry[] = []
+    while (made.length < 100) {
+      made.push(process.append(MIB))
+      await process.written()
+    }
+    process.log.commitTo(made.length)
+    await process.rest()
+    return { disk, made, process }
+  }
+  const { path } = location(0, options.segmentBytes)
+
+  t.test('is verified only at its end after a clean stop', async t => {
+    const { disk, made, process } = await written()
+    await process.stop()
+    for (const index of [4, 80]) disk.corrupt(path, made[index - 1]!.position + 200)
+    const b = await Process.start(disk, options)
+    t.match(b.log, { lastIndex: 100, recovery: { recovering: null } })
+    t.strictSame(
+      b.log.recovery.faults.map(({ index }) => index),
+      [80]
+    )
+    t.ok(b.log.recovery.scannedBytes < 70 * MIB, `${b.log.recovery.scannedBytes}`)
+    await t.rejects(b.wait(b.log.read(made[3]!.position, 64)), { code: 'LMQ_LOG_DAMAGED_ENTRY' })
+    await b.stop()
+  })
+
+  t.test('is verified as a whole after a kill', async t => {
+    const { disk, made } = await written()
+    disk.kill()
+    disk.corrupt(path, made[3]!.position + 200)
+    const b = await Process.start(disk, options)
+    t.match(b.log.recovery.faults, [{ index: 4 }])
+    await b.stop()
+  })
+
+  t.test('is verified as a whole if its file was truncated', async t => {
+    const { disk, made, process } = await written()
+    await process.stop()
+    disk.shorten(path, made[49]!.position)
+    const b = await Process.start(disk, options)
+    t.equal(b.log.recovery.faults.length, 51)
+    await b.stop()
+  })
+})
+
 t.test('a full disk does not prevent a start, even if the index is lost', async t => {
   const { disk, made } = await dead()
   dropIndex(disk)

@@ -29,6 +29,8 @@ import { ignoreUnreadable } from './unreadable.ts'
 
 const SEGMENT_BYTES_MIN = 4096
 const CHUNK_BYTES = 1024 * 1024
+/** A clean start verifies at least this much of the last segment's committed entries. */
+const VERIFIED_TAIL_BYTES = 32 * 1024 * 1024
 export const UNITS_PER_INDEX_FILE = 1_048_576
 
 /**
@@ -124,7 +126,8 @@ async function recover(options: LogOptions, files: LogFiles): Promise<RaftLog> {
   const scanFrom =
     segments.list.findLast(({ firstIndex }) => firstIndex > 0 && firstIndex <= state.watermark) ??
     segments.list[0]!
-  await scanLog(scanner, segments, scanFrom)
+  const tailIndex = state.clean ? await tailStart(scanFrom, units, state.commit) : 0
+  await scanLog(scanner, segments, scanFrom, tailIndex)
   await listDeleted(scanner, segments, units)
 
   const lastIndex = scanner.nextIndex - 1
@@ -285,10 +288,31 @@ async function readHeader(
 }
 
 /**
- * Scans the log: by index units up to the segment of the watermark, by the entries themselves from
- * there on and where units are damaged.
+ * Returns an entry of the segment that is at least VERIFIED_TAIL_BYTES before `commit`, or 0 if the
+ * whole segment must be verified: it is shorter, its file was truncated, or units are damaged.
  */
-async function scanLog(scanner: Scanner, segments: Segments, scanFrom: Segment): Promise<void> {
+async function tailStart(segment: Segment, units: IndexFile, commit: number): Promise<number> {
+  if (segment.preparedBytes <= VERIFIED_TAIL_BYTES) return 0
+  const last = await units.unit(commit)
+  if (last === null || last.position >= segment.firstPosition + segment.preparedBytes) return 0
+  for (let count = 1; commit - count > segment.firstIndex; count *= 2) {
+    const unit = await units.unit(commit - count)
+    if (unit === null) break
+    if (last.position - unit.position >= VERIFIED_TAIL_BYTES) return commit - count
+  }
+  return 0
+}
+
+/**
+ * Scans the log: by index units up to the segment of the watermark, or to `tailIndex` within it; by
+ * the entries themselves from there on, and where units are damaged.
+ */
+async function scanLog(
+  scanner: Scanner,
+  segments: Segments,
+  scanFrom: Segment,
+  tailIndex: number
+): Promise<void> {
   while (scanner.nextIndex < scanFrom.firstIndex) {
     await scanner.walk(scanFrom.firstIndex)
     if (scanner.nextIndex >= scanFrom.firstIndex) break
@@ -296,6 +320,7 @@ async function scanLog(scanner: Scanner, segments: Segments, scanFrom: Segment):
     const known = segments.list.find(segment => segment.firstIndex > bad)
     if (!(await scanner.scan(known?.firstIndex ?? scanFrom.firstIndex))) return
   }
+  await scanner.walk(tailIndex)
   await scanner.scan(Number.MAX_SAFE_INTEGER)
 }
 
