@@ -230,6 +230,10 @@ export const scenes: Record<string, (fixture: Fixture) => Promise<void>> = {
       const info = await admin.brokers.runtimeInfo(cluster.address(leader))
       return Number(info.get(`commitLog${which}Offset`))
     }
+    // A gap in the first upload, which ends where this is logged, would discard the old message.
+    await until('the start of tiered storage', async () =>
+      cluster.output(leader).includes('Tiered storage starts in a new folder')
+    )
     // It will catch up from a snapshot, which does not include tiered storage.
     await cluster.kill(follower)
     const { queue, queueOffset } = await producer.send({ topic: 'T', body: 'old' })
