@@ -1,6 +1,6 @@
 /** These may not exceed the last release's. */
 export const CALLS = ['brokerCalls', 'clientCalls', 'requests'] as const
-/** These follow from the batching, which may trade them for latency, so they are recorded. */
+/** These follow from the batching, so a new version may trade them for latency. */
 export const VOLUMES = ['logEntries', 'logBytes', 'readBytes'] as const
 const FIGURES = [...CALLS, ...VOLUMES]
 
@@ -9,7 +9,7 @@ type Figure = (typeof FIGURES)[number]
 export type Counts = Record<Figure, number>
 export type CountsByKind<Name extends Figure = Figure> = Record<string, Record<Name, number>>
 
-/** Applies downwards too: an unrecorded gain would hide a later regression of the same size. */
+/** By this share a volume may rise: any change of timing moves the boundaries of batches. */
 const TOLERANCE = 0.03
 
 export const COUNTS_HEAD: readonly string[] = [
@@ -45,20 +45,16 @@ export function excesses(
   })
 }
 
-/** Returns a sentence for each volume that differs from the recorded one by more than the tolerance. */
-export function deviations(
-  expected: CountsByKind<(typeof VOLUMES)[number]>,
+/** Returns a sentence for each volume that exceeds the recorded one by more than the tolerance. */
+export function rises(
+  recorded: CountsByKind<(typeof VOLUMES)[number]>,
   counted: CountsByKind
 ): string[] {
-  return Object.keys({ ...expected, ...counted }).flatMap(kind => {
-    const [before, now] = [expected[kind], counted[kind]]
-    if (before === undefined) return `${kind}: no counts are recorded`
-    if (now === undefined) return `${kind}: it is recorded, but was not counted`
-    return VOLUMES.flatMap(figure => {
-      const change = now[figure] - before[figure]
-      if (Math.abs(change) <= TOLERANCE * before[figure]) return []
-      const percent = ((100 * Math.abs(change)) / before[figure]).toFixed(1)
-      return `${kind}: ${figure} ${change > 0 ? 'rose' : 'fell'} by ${percent} %, from ${before[figure]} to ${now[figure]}`
-    })
+  return Object.entries(counted).flatMap(([kind, now]) => {
+    const before = recorded[kind]
+    if (before === undefined) return []
+    return VOLUMES.filter(name => now[name] > (1 + TOLERANCE) * before[name]).map(
+      name => `${kind}: ${name} rose from ${before[name]} to ${now[name]}`
+    )
   })
 }

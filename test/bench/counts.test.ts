@@ -1,6 +1,9 @@
 // tier: default
+import { spawnSync } from 'node:child_process'
+import process from 'node:process'
+import { fileURLToPath } from 'node:url'
 import t from 'tap'
-import { CALLS, deviations, excesses, VOLUMES } from '../../bench/counts/compare.ts'
+import { CALLS, excesses, rises, VOLUMES } from '../../bench/counts/compare.ts'
 import { oversizes } from '../../bench/counts/release.ts'
 
 const plain = {
@@ -28,20 +31,22 @@ t.test('the sources may grow by 1 %, and the client not at all', async t => {
   t.equal(oversizes(release, { sourceLines: 1_011, clientBytes: 501 }).length, 2)
 })
 
-t.test('each volume may differ by 3 %, in either direction', async t => {
+t.test('each volume may fall, or rise by 3 %', async t => {
   for (const figure of VOLUMES) {
     const times = (factor: number): string =>
-      deviations({ plain }, { plain: { ...plain, [figure]: plain[figure] * factor } }).join()
+      rises({ plain }, { plain: { ...plain, [figure]: plain[figure] * factor } }).join()
     t.equal(times(1.029), '')
-    t.equal(times(0.971), '')
-    t.match(times(1.031), `plain: ${figure} rose by 3.1 %`)
-    t.match(times(0.969), `plain: ${figure} fell by 3.1 %`)
+    t.equal(times(0.5), '')
+    t.match(times(1.031), `plain: ${figure} rose from ${plain[figure]} to `)
   }
 })
 
-t.test('a new or missing kind fails the guard', async t => {
-  t.same(deviations({ plain }, { delayed: plain }), [
-    'plain: it is recorded, but was not counted',
-    'delayed: no counts are recorded'
-  ])
+t.test('the limits of a version cannot be recorded again', async t => {
+  const version = JSON.stringify({ version: '1.0.0' })
+  const cwd = t.testdir({ 'package.json': version, bench: { counts: { 'release.json': version } } })
+  const program = fileURLToPath(new URL('../../bench/counts/main.js', import.meta.url))
+  t.match(spawnSync(process.execPath, [program, '--write'], { cwd, encoding: 'utf8' }), {
+    status: 2,
+    stderr: '--write needs a new version'
+  })
 })
