@@ -232,6 +232,9 @@ export class ModelCluster implements Host {
 
   /** Advances the wall clocks and the log time at once, as `advance` of a test cluster does. */
   jump(ms: number): void {
+    // The log's clock adds the jump to a running write or sync, which makes that disk slow.
+    if (this.#machines.some(({ diskBusyUntilMs }) => diskBusyUntilMs >= this.scheduler.nowMs))
+      this.availability.happened('disturbance')
     this.#skippedMs += ms
     for (const machine of this.#machines) machine.wallOffsetMs += ms
   }

@@ -159,5 +159,43 @@ export const FOUND: Readonly<Record<string, Scenario>> = {
       ['trim', {}],
       send({ deduplication: 'd1' })
     ]
+  },
+  'a jump of the log time during a sync is a cause of a slow disk': {
+    kinds: ['byKey'],
+    members: 1,
+    hasTwoGroups: true,
+    hasQuota: true,
+    timing: 2_707,
+    steps: [
+      ['addQueue', { topic: 11 }],
+      ['resend', { group: 4 }],
+      ['reset', { group: 2, time: 9 }],
+      send({ topic: 7, key: 'k2', priority: 2 }),
+      ['reset', { group: 5, time: 7 }],
+      ['wait', { ms: 4_000 }],
+      ['reset', { group: 9, time: 5 }],
+      ['toggleConsumer', { group: 8 }],
+      ['reset', { group: 8, time: 4 }],
+      [
+        'debounce',
+        {
+          topic: 'drafts-byKey',
+          key: 'k1',
+          calls: [
+            { gapMs: 0, fails: true },
+            { gapMs: 0, fails: false }
+          ],
+          hasBacklog: false,
+          fault: 'addQueue'
+        }
+      ],
+      ['wait', { ms: 50 }],
+      ['transaction', { topic: 9, key: 'k2', failures: 3, end: 'checkRollsBack' }],
+      ['sendAgain', { seed: 169, fault: 'kill', afterMs: 10 }],
+      ['resend', { group: 5 }],
+      ['trim', {}],
+      send({ topic: 1, key: 'k1', delay: 'long', deduplication: 'd0' }),
+      ['resend', { group: 8 }]
+    ]
   }
 }

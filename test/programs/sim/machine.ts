@@ -53,6 +53,8 @@ export class Machine {
   diskSlowness = 1
   /** Until then no disk operation ends. */
   diskStalledUntilMs = 0
+  /** Time at which the running disk operations end, apart from hung and lasting syncs. */
+  diskBusyUntilMs = 0
   /** Duration of a sync under lasting faults; null otherwise. */
   lastingSyncMs: number | null = null
   /**
@@ -191,8 +193,11 @@ export class Machine {
   }
 
   #diskDelayMs(usualMs: number): number {
+    const { nowMs } = this.scheduler
     const ms = usualMs * this.random.between(0.5, 2) * this.diskSlowness
-    return Math.max(ms, this.diskStalledUntilMs - this.scheduler.nowMs)
+    const delayMs = Math.max(ms, this.diskStalledUntilMs - nowMs)
+    this.diskBusyUntilMs = Math.max(this.diskBusyUntilMs, nowMs + delayMs)
+    return delayMs
   }
 }
 
