@@ -113,16 +113,21 @@ export class Applications {
     let length: number | undefined
     this.#repeat(name, (_, random) => {
       const key = random.below(KEYS)
+      let offered: readonly MessageQueue[] = []
       const selectQueue = (queues: readonly MessageQueue[]): MessageQueue => {
-        length ??= queues.length
-        if (queues.length !== length)
-          this.#cluster.violation(
-            `the keys of ${name} move: its queues are at ${queues.map(q => q.brokerName)}`
-          )
+        offered = queues
         return queues[key % queues.length]!
       }
-      const options = { shardingKey: `k${key}`, selectQueue }
-      const send = (value: string) => this.#mq.send(name, value, options)
+      const send = async (value: string): Promise<void> => {
+        await this.#mq.send(name, value, { shardingKey: `k${key}`, selectQueue })
+        // While all its groups are missing, a topic has no route, and the template's queues are
+        // offered. Their groups must reject the send.
+        length ??= offered.length
+        if (offered.length !== length)
+          this.#cluster.violation(
+            `the keys of ${name} move: its queues are at ${offered.map(q => q.brokerName)}`
+          )
+      }
       return this.#send(`${name} k${key} ${numbers[key]!++}`, send)
     })
   }
