@@ -133,9 +133,13 @@ export class Faults {
   }
 
   #startAllBut(except: Machine | null): void {
-    const { cluster, brokers } = this.#group
-    for (const machine of [...cluster.nameServers, ...brokers])
-      if (machine !== except) this.#group.start(machine)
+    const { cluster, brokers, heldOff } = this.#group
+    for (const machine of [...cluster.nameServers, ...brokers]) {
+      if (machine === except) continue
+      // A running process may still end of an earlier fault, and must then be restarted.
+      heldOff.delete(machine)
+      this.#group.start(machine)
+    }
   }
 
   /** Some moments after somebody asked for votes or won, and back before the election is over. */
