@@ -234,7 +234,7 @@ export class ModelCluster implements Host {
   jump(ms: number): void {
     // The log's clock adds the jump to a running write or sync, which makes that disk slow.
     if (this.#machines.some(({ diskBusyUntilMs }) => diskBusyUntilMs >= this.scheduler.nowMs))
-      this.availability.happened('disturbance')
+      this.availability.happened('timeSkip')
     this.#skippedMs += ms
     for (const machine of this.#machines) machine.wallOffsetMs += ms
   }

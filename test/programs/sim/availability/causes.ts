@@ -33,6 +33,8 @@ export const AFTERMATH_MS = {
   shortRetention: 0,
   /** Processes, links, name servers or disks fail, or are slow. */
   disturbance: 0,
+  /** The model skips time while a disk operation runs. */
+  timeSkip: 0,
   /** Writes fail, or the disks are filled at once. */
   diskFault: 0,
   /** Stored bytes are changed or lost. */
@@ -71,7 +73,7 @@ export const CAUSES_OF: Readonly<Record<string, readonly Cause[]>> = {
   nameServerFails: ['disturbance'],
   nameHeldByOther: ['disturbance'],
   memberRejected: ['memberWiped', 'disturbance'],
-  slowDisk: ['disturbance'],
+  slowDisk: ['disturbance', 'timeSkip'],
   slowLink: ['disturbance'],
   processStalls: ['disturbance'],
   preferredLeaderFails: ['disturbance'],
