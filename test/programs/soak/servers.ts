@@ -9,6 +9,7 @@ import { BROKERS, openSystem, SECOND_BROKERS, type System } from '../chaos/syste
 import { populate } from '../production/contents.ts'
 import { INNER } from '../production/definition.ts'
 import { IS_PRODUCTION, SERVER_ENV } from '../production/environment.ts'
+import { SURVIVOR } from './faults.ts'
 import { type Usage, usageAt } from './probe.ts'
 import type { GatewayPorts } from './protocols.ts'
 import type { Values } from './samples.ts'
@@ -111,9 +112,15 @@ export class Servers {
   }
 
   #probed(name: string): Record<string, string> {
-    const probe = new URL('probe.js', import.meta.url)
+    const options = [
+      `--import=${new URL('probe.js', import.meta.url)}`,
+      '--heapsnapshot-signal=SIGPWR',
+      `--diagnostic-dir=${this.#root}`,
+      // At this load V8 optimizes for hours, and the probe cannot subtract the deoptimization data.
+      ...(name === SURVIVOR ? ['--no-opt'] : [])
+    ]
     return {
-      LEDGERMQ_NODE_OPTIONS: `--import=${probe} --heapsnapshot-signal=SIGPWR --diagnostic-dir=${this.#root}`,
+      LEDGERMQ_NODE_OPTIONS: options.join(' '),
       LEDGERMQ_SOAK_SOCKET: this.#socket(name),
       // Without a certificate, each start would spend 0.4 s on a key.
       ...(IS_PRODUCTION ? SERVER_ENV : { JAVA_OPT: '-Dtls.server.mode=disabled' })
