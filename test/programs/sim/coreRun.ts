@@ -20,7 +20,7 @@ export interface CoreOptions {
 
 export const usualCore: CoreOptions = { steps: USUAL_STEPS, only: null }
 
-/** Returns the failure in one line, or null; with `trace` also the course of events. */
+/** Returns the failure in one line, or null; with `trace` also the last events. */
 export function runCore(
   seed: number,
   coverage: Coverage,
@@ -39,7 +39,7 @@ export function runCore(
   } catch (error) {
     return error instanceof Error ? error.message : String(error)
   } finally {
-    trace?.push(...simulation.trace)
+    trace?.push(...simulation.trace.slice(-TRACE_LINES))
   }
 }
 
@@ -90,7 +90,7 @@ export async function replayCore(
   if (first !== null && minimize) chosen = await minimizeCore(seed, first)
   const trace: string[] = []
   const violation = runCore(seed, new Coverage(), chosen, trace)
-  for (const line of trace.slice(-TRACE_LINES)) print(line)
+  for (const line of trace) print(line)
   if (violation === null) {
     print(`seed ${seed} holds`)
     return true
