@@ -39,7 +39,7 @@ export const FORMER_BUGS: readonly Mutant[] = [
   ]),
   undone('P6', 'a hung follower keeps a leader that loses entries', 'raft/core/delays', [
     'raft/core/transfer',
-    'if (isBlockedByHungDisk(s, role))',
+    'if (isBlockedByFollower(s, role))',
     'if (false)'
   ]),
   undone('P7', 'a slow election counts as an outage', 'raft/core/delays', [
@@ -172,6 +172,11 @@ export const FORMER_BUGS: readonly Mutant[] = [
   undone('P30', 'a repair restores a superseded configuration', 'raft/core/golden', [
     'raft/core/follower',
     's.log.dropConfigurationsBefore(s.notifiedConfigurationIndex)',
+    ''
+  ]),
+  undone('P31', 'a full follower keeps a partitioned leader', 'raft/core/delays', [
+    'raft/core/transfer',
+    ' || p.result !== AppendResult.ok',
     ''
   ])
 ]

@@ -116,6 +116,19 @@ t.test('a follower whose disk hangs does not keep a partitioned leader', async t
   }
 })
 
+t.test('a follower whose disk is full does not keep a partitioned leader', async t => {
+  const script = new Script()
+  script.run('add-nodes 5 led\nblock n0 n1\nblock n0 n2\ndisk n3 full\npropose n0')
+  t.ok(ticksUntil(script, 'n4 committed') <= 6 * T)
+})
+
+t.test('a leader that reaches a majority with space keeps leading beside a full disk', async t => {
+  const script = new Script()
+  script.run('add-nodes 5 led\nblock n0 n1\ndisk n3 full')
+  for (let entry = 0; entry < 3; entry++)
+    t.notMatch(script.run(`propose n0\nelapse ${5 * T}`), 'transfer')
+})
+
 t.test('a partitioned leader stays while it commits, and longer after failures', async t => {
   for (const [failures, waitTicks] of [
     [0, 3 * T],
