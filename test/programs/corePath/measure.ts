@@ -42,18 +42,24 @@ export async function measure(): Promise<Record<'send' | 'pull', Calls>> {
     leader = await startMember(root, ports, 0)
     const { address, topics } = leader
     while (!leader.term.isActive || topics.find('TBW102') === undefined) await setTimeout(50)
-    const run = async (load: Load): Promise<Calls> => {
+    const run = async (load: Load): Promise<{ calls: Calls; ms: number }> => {
       take(session)
+      const startMs = performance.now()
       await order({ load, address })
-      return take(session)
+      return { ms: performance.now() - startMs, calls: take(session) }
     }
     // The first requests create the topic, the group and the queue's files.
     await run('send')
     await run('pull')
-    const [idle, send, pull] = [await run('idle'), await run('send'), await run('pull')]
-    const isBusy = ([name, calls]: [string, number]): boolean =>
-      !idle.has(name) || calls >= REQUESTS + idle.get(name)!
-    return { send: new Map([...send].filter(isBusy)), pull: new Map([...pull].filter(isBusy)) }
+    const idle = await run('idle')
+    const beyondIdle = async (load: Load): Promise<Calls> => {
+      const { calls, ms } = await run(load)
+      // On a slow machine the load outlasts the idle run, which then does not bound periodic calls.
+      const isBusy = ([name, count]: [string, number]): boolean =>
+        !idle.calls.has(name) || (ms <= idle.ms && count >= REQUESTS + idle.calls.get(name)!)
+      return new Map([...calls].filter(isBusy))
+    }
+    return { send: await beyondIdle('send'), pull: await beyondIdle('pull') }
   } finally {
     others.kill('SIGKILL')
     // The second call ends the wait for another leader.
