@@ -847,11 +847,13 @@ export class Simulation {
     const uids = new Set(this.#nodes.map(n => n.uid))
     const members = this.#cluster.configurations().flatMap(c => c.members)
     const without = [...new Set(members.filter(m => !uids.has(m.uid)).map(m => m.id))]
-    // R-D6x: a slave that has trimmed its demotion cannot prove it, so the voters wait (LMQ1059).
+    // R-D6x: the voters wait (LMQ1059) if a slave has trimmed its demotion, or one has lost it.
     for (const id of this.#reportedLearners) {
       const { core, state, startIndex } = this.#cluster.node(id)
-      if (core?.membership === 'learner' && state!.configurationIndex <= startIndex)
-        without.push(id)
+      if (core?.membership !== 'learner') continue
+      const index = state!.configurationIndex
+      const isLost = this.#nodes.some(n => n.core?.recovering === true && n.core.lastIndex < index)
+      if (index <= startIndex || isLost) without.push(id)
     }
     this.#reportedLearners.clear()
     if (without.length === 0) return
