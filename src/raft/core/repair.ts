@@ -87,8 +87,10 @@ function requestRepair(s: RaftState, { index, term, headerCrc }: Fault): void {
 
 /** Any node responds, whatever its role, provided that it has exactly this entry intact. */
 export function receiveRepair(s: RaftState, from: NodeId, m: RepairMessage): void {
-  const { log } = s
+  const { log, role } = s
   const { index } = m
+  if (role.kind === 'follower' && role.leaderId === from)
+    role.leaderFaultIndex = Math.max(role.leaderFaultIndex, index)
   const prevTerm = log.terms.termAt(index - 1)
   if (index < log.firstIndex || index > log.lastIndex || log.faults.has(index)) {
     s.send(from, { type: 'repairReply', index, answer: RepairResult.none, term: s.term, prevTerm })

@@ -43,6 +43,8 @@ export interface FollowerRole {
   leaderCommit: number
   /** Whether a node with a shorter log has timed out on the leader since the last append. */
   isNeeded: boolean
+  /** Last entry of which the leader has requested a repair, and so may be unable to send. */
+  leaderFaultIndex: number
   /** Whether the leader's rank is `unfit`. */
   leaderUnfit: boolean
   lastStreamSeq: number
@@ -172,6 +174,7 @@ export function followerRole(leaderId: NodeId | null): FollowerRole {
     provedCommit: 0,
     leaderCommit: 0,
     isNeeded: false,
+    leaderFaultIndex: 0,
     leaderUnfit: false,
     lastStreamSeq: 0,
     lastReadSeq: 0,

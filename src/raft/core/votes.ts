@@ -240,7 +240,9 @@ function evaluateVote(s: RaftState, m: VoteMessage): VoteReason {
   if (!mayBeVoter(s, m)) return VoteReason.unknownCandidate
   if (m.pre ? m.term <= s.term : m.term < s.term) return VoteReason.olderTerm
   // R-E3, R-E4: an active leader is not replaced unless it transfers leadership itself.
-  if (!m.force && s.activeLeaderId !== null) return VoteReason.hasLeader
+  // R-D13: or unless it cannot read an entry that this node needs, which the candidate may have.
+  const isBlocked = s.role.kind === 'follower' && s.role.leaderFaultIndex > s.commitIndex
+  if (!m.force && !isBlocked && s.activeLeaderId !== null) return VoteReason.hasLeader
   if (m.pre && isVoteInFlight(s, m)) return VoteReason.votedForAnother
   if (!m.pre && m.term > s.term) becomeFollower(s, m.term, null)
   if (!m.pre && s.vote !== null && s.vote !== m.candidateId) return VoteReason.votedForAnother

@@ -178,5 +178,10 @@ export const FORMER_BUGS: readonly Mutant[] = [
     'raft/core/transfer',
     ' || p.result !== AppendResult.ok',
     ''
+  ]),
+  undone('P32', 'a follower keeps a leader that cannot read its next entry', 'raft/core/delays', [
+    'raft/core/votes',
+    ' && !isBlocked',
+    ''
   ])
 ]

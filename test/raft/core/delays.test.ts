@@ -129,6 +129,29 @@ t.test('a leader that reaches a majority with space keeps leading beside a full 
     t.notMatch(script.run(`propose n0\nelapse ${5 * T}`), 'transfer')
 })
 
+/** Returns a group whose leader is cut off from n2, and cannot read an entry that n1 lacks. */
+function leaderWithDamagedEntry(): Script {
+  const script = new Script()
+  script.run('add-nodes 3 led tail=1\nblock n0 n1\npropose n0 100 count=3\nrun')
+  script.run('block n0 n2\ndamage n0 2\nunblock n0 n1\npropose n0')
+  return script
+}
+
+t.test('a follower elects another member if its leader cannot read what it lacks', async t => {
+  t.ok(ticksUntil(leaderWithDamagedEntry(), 'n1 committed') <= 3 * T)
+})
+
+t.test('that leader stays while the other member is down', async t => {
+  const script = leaderWithDamagedEntry()
+  t.notMatch(script.run(`kill n2\nelapse ${20 * T}`), /n0 is follower|committed/)
+})
+
+t.test('a follower that has the damaged entry keeps its leader', async t => {
+  const script = ledGroup()
+  script.run('propose n0\nrun\nblock n0 n2\ndamage n0 2')
+  t.notMatch(script.run(`elapse ${5 * T}`), 'is candidate')
+})
+
 t.test('a partitioned leader stays while it commits, and longer after failures', async t => {
   for (const [failures, waitTicks] of [
     [0, 3 * T],
