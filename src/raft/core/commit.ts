@@ -12,6 +12,7 @@ function commitTo(s: RaftState, index: number): void {
   if (index < s.commitIndex) panic(`commit would fall from ${s.commitIndex} to ${index}`)
   if (index > s.log.validIndex) panic(`commit ${index} is beyond the valid log ${s.log.validIndex}`)
   s.commitIndex = index
+  if (s.role.kind === 'leader' || s.role.kind === 'follower') s.role.commitWaitTicks = 0
   s.emit({ kind: 'committed', index })
   learnClusterId(s)
   configurationCommitted(s)
@@ -71,7 +72,6 @@ export function advanceLeaderCommit(s: RaftState, role: LeaderRole): void {
   )
   if (index <= s.commitIndex || s.log.terms.termAt(index) !== s.term) return
   commitTo(s, index)
-  role.commitWaitTicks = 0
   role.committedEndBytes = s.log.locations.endAt(index)
   if (role.change !== null) changeCommitted(s, role)
   checkRecovered(s)

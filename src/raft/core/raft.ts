@@ -68,6 +68,7 @@ import {
   receiveTimeoutNow,
   receiveVote,
   receiveVoteReply,
+  replaceStalledLeader,
   requestVoteOnLinkUp,
   voteSaved
 } from './votes.ts'
@@ -264,6 +265,7 @@ export class Raft {
         role.sinceReplyTicks += count
         electionTick(s, count)
         if (s.isSaving) sendKeepAlive(s)
+        else replaceStalledLeader(s, count)
         return
       case 'preCandidate':
       case 'candidate':

@@ -89,8 +89,7 @@ function requestRepair(s: RaftState, { index, term, headerCrc }: Fault): void {
 export function receiveRepair(s: RaftState, from: NodeId, m: RepairMessage): void {
   const { log, role } = s
   const { index } = m
-  if (role.kind === 'follower' && role.leaderId === from)
-    role.leaderFaultIndex = Math.max(role.leaderFaultIndex, index)
+  if (role.kind === 'follower' && index > s.commitIndex) role.faultTicks.set(from, s.nowTick)
   const prevTerm = log.terms.termAt(index - 1)
   if (index < log.firstIndex || index > log.lastIndex || log.faults.has(index)) {
     s.send(from, { type: 'repairReply', index, answer: RepairResult.none, term: s.term, prevTerm })

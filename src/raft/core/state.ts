@@ -43,8 +43,12 @@ export interface FollowerRole {
   leaderCommit: number
   /** Whether a node with a shorter log has timed out on the leader since the last append. */
   isNeeded: boolean
-  /** Last entry of which the leader has requested a repair, and so may be unable to send. */
-  leaderFaultIndex: number
+  /** Ticks with uncommitted entries since the last commit (R-E18). */
+  commitWaitTicks: number
+  /** Tick of each peer's last request for a pre-vote with a log that is not ahead (R-E18). */
+  readonly preVoteTicks: Map<NodeId, number>
+  /** Tick of each peer's last request to repair an entry that is not committed here (R-E19). */
+  readonly faultTicks: Map<NodeId, number>
   /** Whether the leader's rank is `unfit`. */
   leaderUnfit: boolean
   lastStreamSeq: number
@@ -174,7 +178,9 @@ export function followerRole(leaderId: NodeId | null): FollowerRole {
     provedCommit: 0,
     leaderCommit: 0,
     isNeeded: false,
-    leaderFaultIndex: 0,
+    commitWaitTicks: 0,
+    preVoteTicks: new Map(),
+    faultTicks: new Map(),
     leaderUnfit: false,
     lastStreamSeq: 0,
     lastReadSeq: 0,

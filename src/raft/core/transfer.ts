@@ -18,7 +18,7 @@ const HUNG_FACTOR = 2 ** SLOW_DOUBLINGS_MAX
 /** Election timeouts with a backlog until a link is congested. One large entry takes fewer. */
 const CONGESTED_TIMEOUTS = 10
 /** Election timeouts without a commit until a term has stalled. A reconnect takes fewer. */
-const STALLED_TIMEOUTS = 4
+export const STALLED_TIMEOUTS = 4
 
 export function startTransfer(s: RaftState, target: NodeId | null): void {
   const role = s.role
@@ -225,10 +225,10 @@ function hasLinkBacklog(s: RaftState, role: LeaderRole): boolean {
 }
 
 /**
- * Whether entries do not arrive at some voters, and a majority without them includes one that
- * stores none. That member's responses satisfy check-quorum, so only a transfer ends the term.
+ * Whether entries do not arrive at some voters, and a majority without them includes a disk that
+ * hangs. That member's keep-alives satisfy check-quorum, so only a transfer ends the term.
  */
-function isBlockedByFollower(s: RaftState, role: LeaderRole): boolean {
+function isBlockedByHungDisk(s: RaftState, role: LeaderRole): boolean {
   const isLosing = [...role.progress.values()].some(p => p.voter && losesEntries(p))
   if (!isLosing && !isPartitioned(s, role)) return false
   const stores = (p: Progress): boolean =>
@@ -237,8 +237,8 @@ function isBlockedByFollower(s: RaftState, role: LeaderRole): boolean {
 }
 
 /**
- * Whether commits have stalled while one voter is unreachable, and another has a hung disk or
- * rejects entries. No other leader may do better, so each own failure doubles the wait.
+ * Whether commits have stalled while one voter's disk hangs and another is unreachable. That voter
+ * may be dead and the disk only slow, so each own failure doubles the wait.
  */
 function isPartitioned(s: RaftState, role: LeaderRole): boolean {
   const failures = s.backoff.failuresOf(s.selfId, s.nowTick)
@@ -247,7 +247,7 @@ function isPartitioned(s: RaftState, role: LeaderRole): boolean {
   const voters = [...role.progress.values()].filter(p => p.voter)
   return (
     voters.some(p => !isInContact(s, p)) &&
-    voters.some(p => isInContact(s, p) && (isHung(s, p.syncMs) || p.result !== AppendResult.ok))
+    voters.some(p => isInContact(s, p) && isHung(s, p.syncMs))
   )
 }
 
@@ -256,7 +256,7 @@ function isPartitioned(s: RaftState, role: LeaderRole): boolean {
  * whether that one's link is faster, so each recent attempt doubles the wait for the next.
  */
 function isCongested(s: RaftState, role: LeaderRole): boolean {
-  if (isBlockedByFollower(s, role)) return true
+  if (isBlockedByHungDisk(s, role)) return true
   if (role.backlogTicks === 0) return false
   const doublings = Math.min(s.backoff.recentFailures(s.nowTick), SLOW_DOUBLINGS_MAX)
   return role.backlogTicks >= CONGESTED_TIMEOUTS * s.ticks.election * 2 ** doublings

@@ -10,6 +10,7 @@ import {
 } from './powerLossRecovery.ts'
 import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } from './roles.ts'
 import type { CampaignRole, RaftState } from './state.ts'
+import { STALLED_TIMEOUTS } from './transfer.ts'
 import {
   type NodeId,
   type TimeoutNowMessage,
@@ -45,6 +46,20 @@ export function electionTick(s: RaftState, count: number): void {
   // R-E13: a disk that has not saved the last term would not save the next one sooner.
   if (!s.isSaving) campaign(s)
   else if (s.leaderId !== null) becomeFollower(s, s.term, null)
+}
+
+/**
+ * R-E18: campaigns against an active leader that commits nothing, if voters that it does not reach
+ * would elect this node. Among three voters, this node and its leader can commit by themselves.
+ */
+export function replaceStalledLeader(s: RaftState, count: number): void {
+  const { role, log } = s
+  if (role.kind !== 'follower' || s.commitIndex >= log.lastIndex) return
+  role.commitWaitTicks += count
+  if (role.commitWaitTicks < STALLED_TIMEOUTS * s.electionTimeout.ticks) return
+  if (s.majority <= 2 || s.activeLeaderId === null || !mayLead(s) || !s.intact) return
+  const leaderless = s.voters.filter(({ id }) => isRecent(s, role.preVoteTicks.get(id)))
+  if (leaderless.length + 1 >= s.majority) startVote(s, log.lastIndex, log.lastTerm, false)
 }
 
 /** Starts a campaign after the election timeout, or the next round of the current one. */
@@ -187,6 +202,8 @@ export function receiveVote(s: RaftState, from: NodeId, m: VoteMessage): void {
   if (m.force && m.term > s.term) s.backoff.transferred(from, false)
   const reason = evaluateVote(s, m)
   if (reason !== VoteReason.none) {
+    if (reason === VoteReason.hasLeader && m.pre && s.role.kind === 'follower' && !isAhead(s, m))
+      s.role.preVoteTicks.set(from, s.nowTick)
     // R-E14: the candidate cannot win without this node, which must not wait longer than it did.
     if (reason === VoteReason.notUpToDate && s.role.kind === 'follower') {
       s.role.isNeeded = true
@@ -216,9 +233,9 @@ export function receiveVote(s: RaftState, from: NodeId, m: VoteMessage): void {
 function yieldToRival(s: RaftState, m: VoteMessage): void {
   const role = campaignOf(s)
   if (role === null || role.preVotes === null || role.hasYielded) return
-  const isAhead = m.lastIndex !== role.lastIndex || m.lastTerm !== role.lastTerm
+  const isLonger = m.lastIndex !== role.lastIndex || m.lastTerm !== role.lastTerm
   const isFirst = s.selfId !== s.preferredLeaderId && m.candidateId < s.selfId
-  if (!isAhead && !isFirst && m.candidateId !== s.preferredLeaderId) return
+  if (!isLonger && !isFirst && m.candidateId !== s.preferredLeaderId) return
   role.hasYielded = true
   role.preVotes = null
   s.waitFullTimeout()
@@ -240,13 +257,24 @@ function evaluateVote(s: RaftState, m: VoteMessage): VoteReason {
   if (!mayBeVoter(s, m)) return VoteReason.unknownCandidate
   if (m.pre ? m.term <= s.term : m.term < s.term) return VoteReason.olderTerm
   // R-E3, R-E4: an active leader is not replaced unless it transfers leadership itself.
-  // R-D13: or unless it cannot read an entry that this node needs, which the candidate may have.
-  const isBlocked = s.role.kind === 'follower' && s.role.leaderFaultIndex > s.commitIndex
-  if (!m.force && !isBlocked && s.activeLeaderId !== null) return VoteReason.hasLeader
+  if (!m.force && s.activeLeaderId !== null && !hasBetterCopy(s, m)) return VoteReason.hasLeader
   if (m.pre && isVoteInFlight(s, m)) return VoteReason.votedForAnother
   if (!m.pre && m.term > s.term) becomeFollower(s, m.term, null)
   if (!m.pre && s.vote !== null && s.vote !== m.candidateId) return VoteReason.votedForAnother
   return evaluateLog(s, m)
+}
+
+/** R-E19: whether the leader cannot read an entry that this node needs, unlike the candidate. */
+function hasBetterCopy(s: RaftState, { candidateId }: VoteMessage): boolean {
+  const { role } = s
+  if (role.kind !== 'follower' || role.leaderId === null) return false
+  const hasFault = (id: NodeId): boolean => isRecent(s, role.faultTicks.get(id))
+  return hasFault(role.leaderId) && !hasFault(candidateId)
+}
+
+/** Whether a request came so recently that its sender is still repeating it. */
+function isRecent(s: RaftState, tick: number | undefined): boolean {
+  return tick !== undefined && s.nowTick - tick < s.electionTimeout.ticks
 }
 
 /**
@@ -255,7 +283,11 @@ function evaluateVote(s: RaftState, m: VoteMessage): VoteReason {
  * configuration too.
  */
 function mayBeVoter(s: RaftState, m: VoteMessage): boolean {
-  if (s.isVoterWith(m.candidateId, m.candidateUid)) return true
+  return s.isVoterWith(m.candidateId, m.candidateUid) || isAhead(s, m)
+}
+
+/** Whether the candidate's log is more up to date than this node's. */
+function isAhead(s: RaftState, m: VoteMessage): boolean {
   const own = { index: s.log.lastIndex, term: s.log.lastTerm }
   return !isAtLeastAsUpToDate(own, { index: m.lastIndex, term: m.lastTerm })
 }

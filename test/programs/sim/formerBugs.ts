@@ -39,7 +39,7 @@ export const FORMER_BUGS: readonly Mutant[] = [
   ]),
   undone('P6', 'a hung follower keeps a leader that loses entries', 'raft/core/delays', [
     'raft/core/transfer',
-    'if (isBlockedByFollower(s, role))',
+    'if (isBlockedByHungDisk(s, role))',
     'if (false)'
   ]),
   undone('P7', 'a slow election counts as an outage', 'raft/core/delays', [
@@ -175,13 +175,13 @@ export const FORMER_BUGS: readonly Mutant[] = [
     ''
   ]),
   undone('P31', 'a full follower keeps a partitioned leader', 'raft/core/delays', [
-    'raft/core/transfer',
-    ' || p.result !== AppendResult.ok',
-    ''
+    'raft/core/votes',
+    'leaderless.length + 1 >= s.majority',
+    'false'
   ]),
   undone('P32', 'a follower keeps a leader that cannot read its next entry', 'raft/core/delays', [
     'raft/core/votes',
-    ' && !isBlocked',
+    ' && !hasBetterCopy(s, m)',
     ''
   ])
 ]

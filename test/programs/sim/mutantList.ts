@@ -287,8 +287,8 @@ export const MUTANTS: readonly Mutant[] = [
     'pre-votes are given while a leader is heard',
     'golden',
     `${CORE}/votes.js`,
-    'if (!m.force && !isBlocked && s.activeLeaderId !== null)',
-    'if (!m.force && !isBlocked && !m.pre && s.activeLeaderId !== null)'
+    'if (!m.force && s.activeLeaderId !== null',
+    'if (!m.force && !m.pre && s.activeLeaderId !== null'
   ),
   one(
     'M17b',

@@ -100,26 +100,35 @@ t.test('a follower whose disk hangs does not keep a leader whose entries get los
   t.ok(ticksUntil(script, 'transferring leadership to n4') <= 2 * T)
 })
 
-/** Returns a group of five whose leader reaches only n4, and n3, whose disk hangs. */
+/** Returns a group of four whose leader reaches only n2, and n3, whose disk hangs. */
 function partitionedLeader(): Script {
   const script = new Script()
-  script.run('add-nodes 5 led\nblock n0 n1\nblock n0 n2\nhold-writes n3\nsync-ms n3 9000')
+  script.run('add-nodes 4 led\nblock n0 n1\nhold-writes n3\nsync-ms n3 9000')
   return script
 }
 
 t.test('a follower whose disk hangs does not keep a partitioned leader', async t => {
   for (const syncMs of [0, 2000]) {
     const script = partitionedLeader()
-    t.notMatch(script.run(`sync-ms n4 ${syncMs}\nelapse ${5 * T}`), 'transfer', 'it is idle')
+    t.notMatch(script.run(`sync-ms n2 ${syncMs}\nelapse ${5 * T}`), 'transfer', 'it is idle')
     script.run('propose n0')
-    t.ok(ticksUntil(script, 'n4 committed') <= 6 * T, `the successor syncs in ${syncMs} ms`)
+    t.ok(ticksUntil(script, 'n2 committed') <= 6 * T, `the successor syncs in ${syncMs} ms`)
   }
 })
 
 t.test('a follower whose disk is full does not keep a partitioned leader', async t => {
+  for (const freePermille of [900, 99]) {
+    const script = new Script()
+    script.run('add-nodes 5 led\nblock n0 n1\nblock n0 n2\ndisk n3 full')
+    script.run(`disk n4 ok ${freePermille}\npropose n0`)
+    t.ok(ticksUntil(script, 'n4 committed') <= 6 * T, `the successor has ${freePermille} ‰ free`)
+  }
+})
+
+t.test('a leader stays beside a full disk if the other voters are down', async t => {
   const script = new Script()
-  script.run('add-nodes 5 led\nblock n0 n1\nblock n0 n2\ndisk n3 full\npropose n0')
-  t.ok(ticksUntil(script, 'n4 committed') <= 6 * T)
+  script.run('add-nodes 5 led\nkill n1\nkill n2\ndisk n3 full\npropose n0')
+  t.notMatch(script.run(`elapse ${20 * T}`), 'candidate')
 })
 
 t.test('a leader that reaches a majority with space keeps leading beside a full disk', async t => {
@@ -144,6 +153,18 @@ t.test('a follower elects another member if its leader cannot read what it lacks
 t.test('that leader stays while the other member is down', async t => {
   const script = leaderWithDamagedEntry()
   t.notMatch(script.run(`kill n2\nelapse ${20 * T}`), /n0 is follower|committed/)
+})
+
+t.test('that leader stays if the other copy is damaged too', async t => {
+  const script = leaderWithDamagedEntry()
+  t.notMatch(script.run(`damage n2 2\nelapse ${20 * T}`), 'is candidate')
+})
+
+t.test('a follower that still lacks a repaired entry keeps its leader', async t => {
+  const script = new Script()
+  script.run('add-nodes 3 led\ndisk n1 full\npropose n0 100 count=3\nrun\ndamage n0 3')
+  t.match(script.run(`elapse ${2 * T}`), 'n0 rewrite 3')
+  t.notMatch(script.run(`block n0 n2\nelapse ${5 * T}`), 'is candidate')
 })
 
 t.test('a follower that has the damaged entry keeps its leader', async t => {

@@ -852,7 +852,10 @@ export class Simulation {
       const { core, state, startIndex } = this.#cluster.node(id)
       if (core?.membership !== 'learner') continue
       const index = state!.configurationIndex
-      const isLost = this.#nodes.some(n => n.core?.recovering === true && n.core.lastIndex < index)
+      const isLost = this.#nodes.some(
+        ({ core: other }) =>
+          other?.membership === 'voter' && other.recovering && other.lastIndex < index
+      )
       if (index <= startIndex || isLost) without.push(id)
     }
     this.#reportedLearners.clear()
