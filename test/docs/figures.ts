@@ -244,26 +244,22 @@ function stepsTable(): string {
   return table(['schedule', 'result', 'steps', 'suites'], rows)
 }
 
-/** Adds a search to a list. One that continues the last search extends it. */
+/** Adds a search to a list, which has one for each target and commit. */
 function joinSearches(all: Search[], next: Search): Search[] {
-  const last = all.at(-1)
-  const continues =
-    last?.commit === next.commit &&
-    last.target === next.target &&
-    last.firstSeed + last.seeds! === next.firstSeed
-  if (!continues) return [...all, next]
-  const failed = [...last.failed, ...next.failed]
-  return all.with(-1, { ...last, seeds: last.seeds! + next.seeds!, failed })
+  const at = all.findIndex(({ commit, target }) => commit === next.commit && target === next.target)
+  if (at < 0) return [...all, next]
+  const { seeds, failed } = all[at]!
+  return all.with(at, { ...next, seeds: seeds! + next.seeds!, failed: [...failed, ...next.failed] })
 }
 
 function searchTable(): string {
   const rows = jsonLines<Search>('test/docs/results/search.jsonl')
     .filter(({ seeds = 0 }) => seeds > 0)
     .reduce(joinSearches, [])
-    .map(({ target, commit, firstSeed, seeds, failed }) => [
+    .map(({ target, commit, seeds, failed }) => [
       TARGETS[target] ?? target,
       commit.slice(0, 8),
-      `${whole(seeds!)} from ${firstSeed}`,
+      whole(seeds!),
       lost(failed.join(', ') || 'none', failed.length > 0)
     ])
   return table(['simulation', 'commit', 'seeds', 'failed'], rows)
