@@ -73,14 +73,17 @@ export async function* spreadTo(
     )
     if (mappingDetail !== undefined) yield* rebalanceStaticQueues(context, name, target)
     else if (!keepsOrder({ ...config, attributes: Object.fromEntries(config.attributes) })) {
-      if (!present.has(name)) {
-        await callLeader(context, target, at => context.admin.topics.put(at, config))
-        yield { type: 'topicCopied', name, queues: config.writeQueueNums, brokerName: target }
+      let copy = present.get(name)
+      if (copy === undefined) {
+        // A send may have created it since, with more queues, whose messages `put` would hide.
+        await callLeader(context, target, at => context.admin.topics.putIfAbsent(at, config))
+        copy = await callLeader(context, target, at => context.admin.topics.config(at, name))
+        yield { type: 'topicCopied', name, queues: copy.writeQueueNums, brokerName: target }
       }
       // Do this for existing topics too, because the last run may have been interrupted here.
       for (const group of readers.get(name) ?? [])
         if (!offsets.has(`${name}@${group}`))
-          await startAtZero(context, target, present.get(name) ?? config, group, groups.has(group))
+          await startAtZero(context, target, copy, group, groups.has(group))
     } else if (!present.has(name)) yield { type: 'topicSkipped', name }
   }
 }

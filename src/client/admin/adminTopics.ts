@@ -33,6 +33,12 @@ export class TopicAdmin extends AdminPart {
     return { ...config, remark: remark === 'not set any response code' ? null : remark }
   }
 
+  /** @internal Like `put`, but leaves an existing topic unchanged. */
+  async putIfAbsent(broker: string, config: Responses.TopicConfig): Promise<void> {
+    const header = { ...headerOf(config), ifAbsent: true }
+    await this.caller.request(broker, RequestCode.UPDATE_AND_CREATE_TOPIC, header)
+  }
+
   /**
    * UPDATE_AND_CREATE_STATIC_TOPIC (513, 5.x). `force` replaces a conflicting mapping. Resolves to
    * whether the queues that moved away from this broker have their final length. RocketMQ brokers
@@ -208,7 +214,7 @@ export class TopicAdmin extends AdminPart {
 /** Returns the settings as header fields, with attributes as changes (`+name=value`). */
 function headerOf(
   config: Responses.TopicConfig
-): FieldsOf<typeof RequestCode.UPDATE_AND_CREATE_TOPIC> {
+): Omit<FieldsOf<typeof RequestCode.UPDATE_AND_CREATE_TOPIC>, 'ifAbsent'> {
   const attributes = [...config.attributes].map(([name, value]) =>
     /^[+-]/.test(name) ? (name.startsWith('+') ? `${name}=${value}` : name) : `+${name}=${value}`
   )

@@ -161,14 +161,15 @@ function drainMarksOf(
 }
 
 /**
- * Writes the topic to the log unless nothing changes (as 5.3). Rejects with LimitReachedError,
- * PlacementError, NotLeaderError, StoreError.
+ * Writes the topic to the log unless nothing changes (as 5.3), or it exists and `ifAbsent` is set.
+ * Rejects with LimitReachedError, PlacementError, NotLeaderError, StoreError.
  */
 export async function putTopic(
   term: LeaderTerm,
   requested: TopicSettings,
   caller: Caller,
-  broker: DeliveryContext
+  broker: DeliveryContext,
+  ifAbsent = false
 ): Promise<void> {
   const placements = term.get(Placements)
   const isNew = broker.topics.find(requested.topicName) === undefined
@@ -179,7 +180,8 @@ export async function putTopic(
       throw new LimitReachedError(
         `topic[${settings.topicName}] was not created: maxTopics is ${broker.config.values.maxTopics}`
       )
-  } else if (sameTopic(present, settings)) return await placements.record(settings.topicName, true)
+  } else if (ifAbsent || sameTopic(present, settings))
+    return await placements.record(settings.topicName, true)
   await broker.topics.withMemory(settings, async () => {
     // A new queue of a static topic continues a logical queue: it keeps the offsets of the previous
     // segment.
@@ -189,7 +191,7 @@ export async function putTopic(
     if (isOrderedByKey(present?.attributes) && !isOrderedByKey(settings.attributes))
       for (const group of broker.store.tables.groupsOf(settings.topicName))
         await recordRedelivery(term, broker.store, group)
-    await term.execute({ type: 'putTopic', topic: settings }, caller)
+    await term.execute({ type: 'putTopic', topic: settings, ...(ifAbsent && { ifAbsent }) }, caller)
   })
   broker.logger.info(present === undefined ? 'Topic created' : 'Topic changed', {
     topic: settings.topicName,

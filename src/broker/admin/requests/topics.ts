@@ -167,7 +167,8 @@ const topicUpdates = catching<AdminContext>(changeFailed, {
     const requested = requestedTopic(request.header)
     const rejection = topicRejection(request, requested, broker)
     if (rejection !== null) return rejection
-    await putTopic(broker.term, topicSettingsOf(requested, broker), caller, broker)
+    const { ifAbsent = false } = request.header
+    await putTopic(broker.term, topicSettingsOf(requested, broker), caller, broker, ifAbsent)
     await broker.registration.topicsChanged([requested.topicName])
     // Our mqadmin shows the remark, RocketMQ's does not.
     const topic = broker.topics.find(requested.topicName)

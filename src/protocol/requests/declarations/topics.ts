@@ -15,7 +15,8 @@ const creation = ['leader', 'writes', 'errorCode', 'auditsBody', 'countsAsStored
 
 export const topicRequests = {
   UPDATE_AND_CREATE_TOPIC: define(17, ['leader', 'writes', 'errorCode', 'countsAsStored'], {
-    fields: settings,
+    /** `ifAbsent`: leaves an existing topic unchanged. */
+    fields: { ...settings, ifAbsent: flag },
     permission: { actions: CREATE, topic: 'topic' }
   }),
   UPDATE_AND_CREATE_STATIC_TOPIC: define(

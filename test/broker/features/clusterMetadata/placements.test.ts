@@ -365,3 +365,20 @@ t.test(
     t.equal((await routes.queuesOf('T'))?.length, 2)
   })
 )
+
+t.test(
+  'spreadTopics keeps the queues of a topic that was created at the new group meanwhile',
+  withGroups({}, async (t, c) => {
+    const admin = new Admin(optionsOf(c))
+    await c.start('a')
+    for (const name of ['First', 'Second']) await c.run(`updateTopic -c C -t ${name} -r 1 -w 1`)
+    const b = await c.start('b')
+    const spread = c.run('spreadTopics -b b')
+    while (b.topics.find('First') === undefined) await c.cluster.scheduler.delay(0.1)
+    // As a send does that has found no route.
+    const topic = { ...b.topics.find('First')!, topicName: 'Second', readQueueNums: 4 }
+    await b.term.execute({ type: 'putTopic', topic, ifAbsent: true }, CLUSTER)
+    await spread
+    t.equal((await admin.topics.config(b.address, 'Second')).readQueueNums, 4)
+  })
+)
