@@ -54,10 +54,10 @@ export function electionTick(s: RaftState, count: number): void {
  */
 export function replaceStalledLeader(s: RaftState, count: number): void {
   const { role, log } = s
-  if (role.kind !== 'follower' || s.commitIndex >= log.lastIndex) return
+  if (s.majority <= 2 || role.kind !== 'follower' || s.commitIndex >= log.lastIndex) return
   role.commitWaitTicks += count
   if (role.commitWaitTicks < STALLED_TIMEOUTS * s.electionTimeout.ticks) return
-  if (s.majority <= 2 || s.activeLeaderId === null || !mayLead(s) || !s.intact) return
+  if (s.activeLeaderId === null || !mayLead(s) || !s.intact) return
   const leaderless = s.voters.filter(({ id }) => isRecent(s, role.preVoteTicks.get(id)))
   if (leaderless.length + 1 >= s.majority) startVote(s, log.lastIndex, log.lastTerm, false)
 }

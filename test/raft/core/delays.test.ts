@@ -135,7 +135,7 @@ t.test('a leader that reaches a majority with space keeps leading beside a full 
   const script = new Script()
   script.run('add-nodes 5 led\nblock n0 n1\ndisk n3 full')
   for (let entry = 0; entry < 3; entry++)
-    t.notMatch(script.run(`propose n0\nelapse ${5 * T}`), 'transfer')
+    t.notMatch(script.run(`propose n0\nelapse ${5 * T}`), /transfer|is candidate/)
 })
 
 /** Returns a group whose leader is cut off from n2, and cannot read an entry that n1 lacks. */
