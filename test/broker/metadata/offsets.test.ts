@@ -34,6 +34,8 @@ t.test('consumer offsets under failures', async t => {
       store.offsets.commitAndWait = async (offset, options) => {
         agesMs.push(options?.ageMs ?? 0)
         if (agesMs.length > 1) return await commitAndWait.call(store.offsets, offset, options)
+        // The age counts from the return of the handler's synchronous part.
+        await Promise.resolve()
         // Timers count from the start of the event loop tick, which may be long ago on a busy
         // machine.
         const untilMs = platform.clock.monotonicMs() + 200
