@@ -222,6 +222,30 @@ t.test(
 )
 
 t.test(
+  'a successor keeps the queues of a topic whose automatic creation is in flight',
+  withGroups({}, async (t, c) => {
+    await c.start('a')
+    await c.run('updateTopic -c C -t T -r 2 -w 2')
+    const b = await c.start('b')
+    const { term } = b
+    const execute = term.execute.bind(term)
+    // The creation's entry is proposed just before the adoption's.
+    const held: (() => void)[] = []
+    term.execute = async (command, caller) => {
+      if (command.type === 'putTopic' && command.topic.topicName === 'T' && held.length < 2)
+        await new Promise<void>(resolve => {
+          if (held.push(resolve) === 2) for (const release of held) release()
+        })
+      return await execute(command, caller)
+    }
+    const created = b.topics.createBySend('T', 'TBW102', 4, 0, '10.0.0.1:1')
+    await c.run(`${DRAIN} a`)
+    await created
+    t.equal(b.topics.find('T')?.readQueueNums, 4)
+  })
+)
+
+t.test(
   'a copied value replaces neither a newer one nor a tombstone',
   withGroups({}, async (t, c) => {
     const { send } = clientsOf(c)

@@ -128,8 +128,9 @@ export const gatewayHomes: ToolStep = {
         await homes.record(brokerName)
         const target = targets[0]!
         const config = (await callLeader(context, brokerName, at => topics.all(at))).get(topic)
+        // A broker of 0.5.0 ignores `ifAbsent`.
         if (config && !(await callLeader(context, target, at => topics.all(at))).has(topic))
-          await callLeader(context, target, at => topics.put(at, config))
+          await callLeader(context, target, at => topics.putIfAbsent(at, config))
         await homes.fence(home, target)
         home = await homes.find(brokerName)
       }

@@ -67,7 +67,11 @@ async function adopt(
   if (!wasOpen && !isPrepared) {
     const readQueueNums = Math.max(offered.readQueueNums, present?.readQueueNums ?? 0)
     const perm = offered.perm & ~TopicPerm.write
-    await putTopic(term, { ...offered, readQueueNums, perm }, caller, broker)
+    const isNew = present === undefined
+    await putTopic(term, { ...offered, readQueueNums, perm }, caller, broker, isNew)
+    // An automatic creation was in flight, and its queues may have messages now.
+    if (isNew && (topics.find(name)!.perm & TopicPerm.write) !== 0)
+      return await adopt(broker, term, request, caller, onOffer)
   }
   if (isCompacted(offered.attributes) && topics.find(name)!.keepsTombstones !== true) {
     const topic: TopicSettings = { ...topics.find(name)!, keepsTombstones: true }
