@@ -6,6 +6,12 @@ const DOUBLINGS_MAX = 4
 const MEMORY_BACKOFFS = 10
 /** A restart may have removed the cause, so it divides the remaining backoff by this. */
 const RESTART_DIVISOR = 12
+/** Recent terms are counted in a leaky bucket, which loses this many per initial backoff. */
+const LEAK_TERMS = 3
+/** A group with more recent terms than this is unstable. A failover and its failback are not. */
+const STABLE_TERMS_MAX = 2
+/** The bucket's capacity, so that a long outage does not delay a failback for longer. */
+const RECENT_TERMS_MAX = 6
 
 interface Failures {
   readonly count: number
@@ -27,6 +33,8 @@ export class LeaderBackoff {
   #leader: { readonly id: NodeId; readonly term: number } | null = null
   /** The target of a transfer that has begun its election and has not won yet. */
   #successor: NodeId | null = null
+  #lastTerm: number | null = null
+  #recentTerms = { count: 0, tick: 0 }
 
   constructor(initialTicks: number) {
     this.#initialTicks = initialTicks
@@ -42,6 +50,20 @@ export class LeaderBackoff {
     if (this.#successor !== null && this.#successor !== id) this.failed(this.#successor, nowTick)
     this.#successor = null
     this.#leader = { id, term }
+    // Terms also count the elections that this node did not see, and split votes.
+    const count = this.#recentTermsAt(nowTick) + term - (this.#lastTerm ?? term)
+    this.#recentTerms = { count: Math.min(count, RECENT_TERMS_MAX), tick: nowTick }
+    this.#lastTerm = term
+  }
+
+  /** Whether so many terms began recently that a leader that commits should stay (R-T6). */
+  isUnstable(nowTick: number): boolean {
+    return this.#recentTermsAt(nowTick) > STABLE_TERMS_MAX
+  }
+
+  #recentTermsAt(nowTick: number): number {
+    const { count, tick } = this.#recentTerms
+    return Math.max(0, count - (LEAK_TERMS * (nowTick - tick)) / this.#initialTicks)
   }
 
   /** Records that the leader transfers leadership, which is a failure only if it `isDegraded`. */
@@ -60,6 +82,7 @@ export class LeaderBackoff {
   }
 
   restarted(id: NodeId, nowTick: number): void {
+    this.#recentTerms = { count: 0, tick: nowTick }
     const failures = this.#failures.get(id)
     if (failures === undefined || failures.untilTick <= nowTick) return
     failures.untilTick = nowTick + Math.floor((failures.untilTick - nowTick) / RESTART_DIVISOR)

@@ -278,6 +278,8 @@ export class RaftState {
   readonly backoff: LeaderBackoff
   /** Until this tick, the candidate that got this node's vote is given time to win (R-E13). */
   voteLeaseTick = 0
+  /** The last pre-vote that this node granted (R-E6). */
+  lastPreVote: { readonly candidateId: NodeId; readonly tick: number } | null = null
   /** Until this tick, a leader whose terms keep failing lets the others campaign (R-T3). */
   campaignBackoffTick = 0
   /** Ticks since the last message from a leader, regardless of role changes. */

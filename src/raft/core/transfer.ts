@@ -203,6 +203,7 @@ function latencyMs(s: RaftState, p: Progress): number {
 function isBottleneck(s: RaftState, role: LeaderRole): boolean {
   if (s.syncMs < s.slowDiskMs) return false
   if (isHung(s, s.syncMs)) return true
+  if (s.backoff.isUnstable(s.nowTick)) return false
   // If all disks stall now and then, leadership must not move with each stall.
   const doublings = Math.min(s.backoff.recentFailures(s.nowTick) - 1, SLOW_DOUBLINGS_MAX)
   if (s.syncMs < s.slowDiskMs * 2 ** doublings) return false
@@ -422,7 +423,8 @@ function betterLeader(s: RaftState, role: LeaderRole): Progress | null {
     const unlimited = eligible.filter(p => !ranks(p, Rank.limited) && !isUnfitUnlikeLeader(s, p))
     if (unlimited.length > 0) return nextTarget(role, unlimited)!
   } else if (preferred !== undefined && ranks(preferred, Rank.limited)) return null
-  return preferred === undefined || isUnfitUnlikeLeader(s, preferred) ? null : preferred
+  if (preferred === undefined || s.backoff.isUnstable(s.nowTick)) return null
+  return isUnfitUnlikeLeader(s, preferred) ? null : preferred
 }
 
 /**

@@ -213,8 +213,10 @@ export function receiveVote(s: RaftState, from: NodeId, m: VoteMessage): void {
     replyToVote(s, from, m, reason)
     return
   }
-  if (m.pre) yieldToRival(s, m)
-  else {
+  if (m.pre) {
+    s.lastPreVote = { candidateId: from, tick: s.nowTick }
+    yieldToRival(s, m)
+  } else {
     if (s.vote !== m.candidateId) {
       s.vote = m.candidateId
       s.saveHardState()
@@ -261,7 +263,10 @@ function evaluateVote(s: RaftState, m: VoteMessage): VoteReason {
   if (m.pre && isVoteInFlight(s, m)) return VoteReason.votedForAnother
   if (!m.pre && m.term > s.term) becomeFollower(s, m.term, null)
   if (!m.pre && s.vote !== null && s.vote !== m.candidateId) return VoteReason.votedForAnother
-  return evaluateLog(s, m)
+  const reason = evaluateLog(s, m)
+  // R-E6: requests that waited for a stalled voter arrive together, and would split the vote.
+  const isRival = s.lastPreVote?.tick === s.nowTick && s.lastPreVote.candidateId !== m.candidateId
+  return reason === VoteReason.none && m.pre && isRival ? VoteReason.votedForAnother : reason
 }
 
 /** R-E19: whether the leader cannot read an entry that this node needs, unlike the candidate. */

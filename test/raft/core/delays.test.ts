@@ -212,3 +212,44 @@ t.test('a raised election timeout delays a recovery only once', async t => {
   node.state!.electionTimeout.ticks = 3 * T
   t.ok(ticksUntil(script, 'n2 is leader') <= 6 * T)
 })
+
+t.test('a voter that has stalled grants the waiting pre-votes to one candidate', async t => {
+  const script = new Script()
+  script.run('add-nodes 5 led\nelapse 1\nkill n0\nkill n4\ngone n1 n0\ngone n2 n0\ngone n3 n0')
+  const { cluster } = script
+  const deliver = cluster.deliver.bind(cluster)
+  const waiting: Parameters<typeof deliver>[0][] = []
+  cluster.deliver = packet => (packet.to === 'n3' ? void waiting.push(packet) : deliver(packet))
+  // The stall outlasts the one round for which n2 yields.
+  for (let tick = 0; tick < 4 * T; tick++) script.run('tick n1 1\ntick n2 1\nrun')
+  cluster.deliver = deliver
+  for (const packet of waiting) deliver(packet)
+  script.run('run')
+  t.match(script.run('status'), 'leader t2')
+  t.equal(cluster.node('n1').core!.leaderId, cluster.node('n2').core!.leaderId)
+})
+
+/** Returns a group whose leader n1 has won the last of three terms that began together. */
+function unstableGroup(): Script {
+  const script = new Script()
+  script.run('add-nodes 3 led preferred=n0')
+  script.run('transfer n0 n1\nrun\ntransfer n1 n2\nrun\ntransfer n2 n1\nrun')
+  return script
+}
+
+t.test('a failback waits after several terms in a row', async t => {
+  const ticks = ticksUntil(unstableGroup(), 'n0 is leader')
+  t.ok(ticks >= 20 * T && ticks <= 30 * T, `${ticks} ticks`)
+})
+
+t.test('it does not wait if a restart explains them', async t => {
+  const script = unstableGroup()
+  script.run('kill n0\nstart n0')
+  t.ok(ticksUntil(script, 'n0 is leader') <= 8 * T)
+})
+
+t.test('after several terms in a row, a slow leader stays unless its disk hangs', async t => {
+  const script = unstableGroup()
+  t.notMatch(script.run(`sync-ms n1 3000\nelapse ${10 * T}`), 'transferring')
+  t.match(script.run('sync-ms n1 9000\nelapse 2'), 'transferring')
+})
