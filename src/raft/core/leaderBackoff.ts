@@ -50,8 +50,9 @@ export class LeaderBackoff {
     if (this.#successor !== null && this.#successor !== id) this.failed(this.#successor, nowTick)
     this.#successor = null
     this.#leader = { id, term }
-    // Terms also count the elections that this node did not see, and split votes.
-    const count = this.#recentTermsAt(nowTick) + term - (this.#lastTerm ?? term)
+    // Skipped terms may be split votes, but also old ones or those of a forced recovery.
+    const terms = Math.min(term - (this.#lastTerm ?? term), STABLE_TERMS_MAX)
+    const count = this.#recentTermsAt(nowTick) + terms
     this.#recentTerms = { count: Math.min(count, RECENT_TERMS_MAX), tick: nowTick }
     this.#lastTerm = term
   }

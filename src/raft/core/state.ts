@@ -280,6 +280,8 @@ export class RaftState {
   voteLeaseTick = 0
   /** The last pre-vote that this node granted (R-E6). */
   lastPreVote: { readonly candidateId: NodeId; readonly tick: number } | null = null
+  /** When it last rejected a pre-vote because of that one, and for which term. */
+  rivalRejection: { readonly term: number; readonly tick: number } | null = null
   /** Until this tick, a leader whose terms keep failing lets the others campaign (R-T3). */
   campaignBackoffTick = 0
   /** Ticks since the last message from a leader, regardless of role changes. */

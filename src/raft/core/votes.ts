@@ -264,9 +264,18 @@ function evaluateVote(s: RaftState, m: VoteMessage): VoteReason {
   if (!m.pre && m.term > s.term) becomeFollower(s, m.term, null)
   if (!m.pre && s.vote !== null && s.vote !== m.candidateId) return VoteReason.votedForAnother
   const reason = evaluateLog(s, m)
-  // R-E6: requests that waited for a stalled voter arrive together, and would split the vote.
-  const isRival = s.lastPreVote?.tick === s.nowTick && s.lastPreVote.candidateId !== m.candidateId
-  return reason === VoteReason.none && m.pre && isRival ? VoteReason.votedForAnother : reason
+  const isRejected = reason === VoteReason.none && m.pre && rejectsRival(s, m)
+  return isRejected ? VoteReason.votedForAnother : reason
+}
+
+/**
+ * R-E6: pre-votes that waited for a stalled voter arrive together, and would split the vote. They
+ * are rejected in one tick per term, because the first candidate may be unable to win.
+ */
+function rejectsRival(s: RaftState, { candidateId, term }: VoteMessage): boolean {
+  if (s.lastPreVote?.tick !== s.nowTick || s.lastPreVote.candidateId === candidateId) return false
+  if (s.rivalRejection?.term !== term) s.rivalRejection = { term, tick: s.nowTick }
+  return s.rivalRejection.tick === s.nowTick
 }
 
 /** R-E19: whether the leader cannot read an entry that this node needs, unlike the candidate. */

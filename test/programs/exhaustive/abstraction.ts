@@ -29,7 +29,7 @@ const OMITTED: ReadonlySet<string> = new Set([
  */
 export function normalize(s: RaftState, hasFallback: boolean): void {
   s.nowTick = s.electionTicks = s.voteLeaseTick = s.campaignBackoffTick = 0
-  s.lastPreVote = null
+  s.lastPreVote = s.rivalRejection = null
   s.sinceLeaderTicks = s.ticks.election
   s.leaderlessTicks = hasFallback ? LEADERLESS_TIMEOUTS * s.ticks.election : 0
   s.joinRequests.clear()

@@ -213,20 +213,37 @@ t.test('a raised election timeout delays a recovery only once', async t => {
   t.ok(ticksUntil(script, 'n2 is leader') <= 6 * T)
 })
 
-t.test('a voter that has stalled grants the waiting pre-votes to one candidate', async t => {
+/** Returns a group of five without a leader, in which n1 and n2 each need both other members. */
+function bareMajority(): Script {
   const script = new Script()
   script.run('add-nodes 5 led\nelapse 1\nkill n0\nkill n4\ngone n1 n0\ngone n2 n0\ngone n3 n0')
+  return script
+}
+
+/** Stalls n3 for longer than n2 yields to n1. It then reads n1's messages before n2's. */
+function stall(script: Script): void {
   const { cluster } = script
   const deliver = cluster.deliver.bind(cluster)
   const waiting: Parameters<typeof deliver>[0][] = []
   cluster.deliver = packet => (packet.to === 'n3' ? void waiting.push(packet) : deliver(packet))
-  // The stall outlasts the one round for which n2 yields.
   for (let tick = 0; tick < 4 * T; tick++) script.run('tick n1 1\ntick n2 1\nrun')
   cluster.deliver = deliver
-  for (const packet of waiting) deliver(packet)
-  script.run('run')
-  t.match(script.run('status'), 'leader t2')
-  t.equal(cluster.node('n1').core!.leaderId, cluster.node('n2').core!.leaderId)
+  for (const packet of waiting.sort((a, b) => a.from.localeCompare(b.from))) deliver(packet)
+  script.run('run\ntick n3 1')
+}
+
+t.test('a voter that has stalled grants the waiting pre-votes to one candidate', async t => {
+  const script = bareMajority()
+  stall(script)
+  t.match(script.run('status'), 'n1 leader t2')
+})
+
+t.test('a candidate that cannot win does not take them after each stall', async t => {
+  const script = bareMajority()
+  drop(script, (from, { type }) => from === 'n2' && type === 'voteReply')
+  stall(script)
+  stall(script)
+  t.match(script.run('status'), 'n2 leader t2')
 })
 
 /** Returns a group whose leader n1 has won the last of three terms that began together. */
@@ -252,4 +269,13 @@ t.test('after several terms in a row, a slow leader stays unless its disk hangs'
   const script = unstableGroup()
   t.notMatch(script.run(`sync-ms n1 3000\nelapse ${10 * T}`), 'transferring')
   t.match(script.run('sync-ms n1 9000\nelapse 2'), 'transferring')
+})
+
+t.test('old terms that a member has missed do not keep it as a slow leader', async t => {
+  const script = ledGroup()
+  script.run('block n2 n0\nblock n2 n1')
+  for (let round = 0; round < 3; round++) script.run('transfer n0 n1\nrun\ntransfer n1 n0\nrun')
+  script.run(`unblock n2 n0\nunblock n2 n1\nelapse ${30 * T}`)
+  t.match(script.run('transfer n0 n2\nrun'), 'n2 is leader')
+  t.match(script.run('sync-ms n2 3000\nelapse 2'), 'transferring')
 })
