@@ -77,6 +77,11 @@ export class Faults {
     })
   }
 
+  /** Resolves to whether this member responds and leads now. */
+  async leads(member: string): Promise<boolean> {
+    return (await this.#status(member).catch(() => null))?.role === 'leader'
+  }
+
   /** Measures the restart up to the moment at which the member has caught up. */
   async #restart(member: string, isKilled: boolean): Promise<Values> {
     const { nodes } = this.#servers

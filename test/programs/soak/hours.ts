@@ -60,22 +60,25 @@ export async function runHours(
   process.on('uncaughtException', error => record({ problem: error.stack ?? String(error) }))
   const pauseUntil = (ms: number): Promise<void> => pause(Math.min(ms, lengthMs) - elapsedMs())
 
-  let before: { usages: Map<string, Usage>; messages: number } | null = null
+  let before: { usages: Map<string, Usage>; messages: number; leads: boolean } | null = null
   const sample = async (): Promise<void> => {
     const usages = new Map([['clients', ownUsage()]])
     for (const [series, name] of Object.entries(LONG_LIVED))
       usages.set(series, await servers.usage(name))
     const messages = checker.acknowledged
+    const leads = await faults.leads(SURVIVOR)
     // It fails if a folder is deleted meanwhile.
     const values: Values = await servers.diskValues(SURVIVOR).catch(() => ({}))
     for (const [series, usage] of usages) {
       for (const measure of ['heap', 'buffers', 'rss', 'descriptors'] as const)
         values[measure] = { ...values[measure], [series]: usage[measure] }
       if (before === null || messages === before.messages) continue
+      // A follower needs half the CPU time, so a third with more of its samples would look cheaper.
+      if (series === SURVIVOR && !(before.leads && leads)) continue
       const spentMs = usage.cpuMs - before.usages.get(series)!.cpuMs
       values.cpu = { ...values.cpu, [series]: (1000 * spentMs) / (messages - before.messages) }
     }
-    before = { usages, messages }
+    before = { usages, messages, leads }
     const info = await admin.brokers.runtimeInfo(servers.addresses.get(SURVIVOR)!).catch(() => null)
     if (info !== null) {
       const { buffers, blocks } = usages.get(SURVIVOR)!
