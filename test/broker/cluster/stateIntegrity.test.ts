@@ -4,11 +4,10 @@ import { cpSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } 
 import t from 'tap'
 import { runMqadmin } from '../../../src/admin/index.ts'
 import { findings } from '../../../src/broker/admin/conditions/index.ts'
-import { compareStates } from '../../../src/broker/cluster/stateComparison.ts'
 import type { Broker } from '../../../src/broker/index.ts'
-import { ownVersion, silentLogger } from '../../../src/platform/index.ts'
+import { silentLogger } from '../../../src/platform/index.ts'
 import { openLevelStore } from '../../../src/store/database/levelStore.ts'
-import { CLUSTER, HASH_ROUND, TEXT_VALUES, ValueMap } from '../../../src/store/index.ts'
+import { CLUSTER, TEXT_VALUES, ValueMap } from '../../../src/store/index.ts'
 import { startNameServer } from '../../namesrv/helpers.ts'
 import {
   eventually,
@@ -20,6 +19,7 @@ import {
   until
 } from '../helpers.ts'
 import { Group } from '../threeMembers.ts'
+import { runHashRound } from './hashRound.ts'
 
 const VALUES = new ValueMap('test', TEXT_VALUES)
 const rootOf = (broker: Broker): string => broker.config.settings.rootDirectory
@@ -45,22 +45,11 @@ t.test(
     await state.close()
     const odd = await group.open(0)
     t.equal(VALUES.get(odd.store.tables, 'a'), 'wrong')
-    let rounds = 0
     const compare = async (): Promise<void> => {
       const current = await leader()
       if (current !== odd) return void (await current.store.raft.transferLeadership('n0'))
-      const id = `${rounds++}`
-      const round = { id, version: ownVersion(), startedMs: odd.store.raft.timeMs(), differing: [] }
-      await odd.term.execute(HASH_ROUND.put('', round), CLUSTER)
-      await until(() =>
-        group.brokers.every(
-          ({ store }) =>
-            HASH_ROUND.get(store.tables, '')?.id === id && store.integrity.hash?.hash !== null
-        )
-      )
-      await compareStates(odd, odd.term)
+      await runHashRound(odd, group.brokers)
     }
-    // A member skips a round that meets one of its checkpoints.
     await eventually(() =>
       compare()
         .catch(() => {})

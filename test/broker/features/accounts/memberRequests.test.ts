@@ -7,6 +7,7 @@ import { silentLogger } from '../../../../src/platform/index.ts'
 import { RequestCode, requestOf } from '../../../../src/protocol/index.ts'
 import { HASH_ROUND } from '../../../../src/store/index.ts'
 import { startCluster } from '../../../client/cluster.ts'
+import { runHashRound } from '../../cluster/hashRound.ts'
 import { eventually, TIMEOUT_MS, until } from '../../helpers.ts'
 import { secretOf, withUsers } from './teams.ts'
 
@@ -16,9 +17,12 @@ t.test('members with access control', async t => {
   await until(() => cluster.brokers.every(({ auth }) => auth.user('operator') !== undefined))
 
   await t.test('compare their states', async t => {
+    const round = () => HASH_ROUND.get(leader.store.tables, '')
+    // The leader begins a round only if another member has responded.
+    await eventually(() => compareStates(leader, leader.term).then(round))
     const result = await eventually(async () => {
-      await compareStates(leader, leader.term)
-      return HASH_ROUND.get(leader.store.tables, '')?.result
+      await runHashRound(leader, cluster.brokers)
+      return round()?.result
     })
     t.type(result.agreed, 'string')
     t.strictSame(result.differing, [])
