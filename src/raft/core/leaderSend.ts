@@ -61,7 +61,7 @@ export function sendEmpty(
 
 /** Sends as much as the follower's state and window allow. */
 export function sendPending(s: RaftState, role: LeaderRole, p: Progress): void {
-  if (!p.linked || isLosingVote(s, p)) return
+  if (!p.linked) return
   if (p.state !== 'snapshot' && p.nextIndex < s.log.firstSentIndex) {
     becomeSnapshot(s, p, p.nextIndex)
     return
@@ -70,7 +70,7 @@ export function sendPending(s: RaftState, role: LeaderRole, p: Progress): void {
     if (!p.probeSent && p.result === AppendResult.ok) probe(s, role, p)
     return
   }
-  if (p.state !== 'replicate' || p.readRequestId !== 0) return
+  if (p.state !== 'replicate' || p.readRequestId !== 0 || mustAwaitCommit(s, role, p)) return
   while (p.nextIndex <= s.log.lastIndex && hasWindow(s, p)) {
     if (!s.log.locations.isRecent(p.nextIndex)) {
       requestRead(s, p)
@@ -81,11 +81,14 @@ export function sendPending(s: RaftState, role: LeaderRole, p: Progress): void {
 }
 
 /**
- * R-M8: whether an uncommitted entry demotes this follower to a slave. If only it had that entry,
- * it would neither campaign nor vote, and the others may need its vote.
+ * R-M8: whether this learner must not get entries yet, because another member may count it as a
+ * voter: this leader's first entry, or the one that demotes it, is uncommitted. If only the learner
+ * had that entry, it would neither campaign nor vote, and the others may need its vote.
  */
-function isLosingVote(s: RaftState, p: Progress): boolean {
-  if (p.voter || s.configurationIndex <= s.commitIndex) return false
+function mustAwaitCommit(s: RaftState, role: LeaderRole, p: Progress): boolean {
+  if (p.voter) return false
+  if (s.commitIndex < role.ownFirstIndex) return true
+  if (s.configurationIndex <= s.commitIndex) return false
   const before = s.log.configurations.at(-2)?.configuration.members ?? []
   return before.some(({ uid, role }) => uid === p.uid && role === 'voter')
 }
@@ -95,6 +98,7 @@ function probe(s: RaftState, role: LeaderRole, p: Progress): void {
   let bytes = 0
   let last = p.nextIndex - 1
   while (
+    !mustAwaitCommit(s, role, p) &&
     s.log.locations.isRecent(last + 1) &&
     bytes + s.log.locations.sizeAt(last + 1) <= PROBE_BYTES
   ) {

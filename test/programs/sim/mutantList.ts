@@ -479,8 +479,16 @@ export const MUTANTS: readonly Mutant[] = [
     'a voter learns that it is a slave before that is committed',
     'golden',
     `${CORE}/leaderSend.js`,
-    ' || isLosingVote(s, p)',
-    ''
+    'if (s.configurationIndex <= s.commitIndex)',
+    'if (true)'
+  ),
+  one(
+    'R-M8a',
+    "a learner gets a leader's first entry before that is committed",
+    'golden',
+    `${CORE}/leaderSend.js`,
+    'if (s.commitIndex < role.ownFirstIndex)',
+    'if (false)'
   ),
   one(
     'R-M5',
