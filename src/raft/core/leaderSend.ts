@@ -70,27 +70,29 @@ export function sendPending(s: RaftState, role: LeaderRole, p: Progress): void {
     if (!p.probeSent && p.result === AppendResult.ok) probe(s, role, p)
     return
   }
-  if (p.state !== 'replicate' || p.readRequestId !== 0 || mustAwaitCommit(s, role, p)) return
-  while (p.nextIndex <= s.log.lastIndex && hasWindow(s, p)) {
+  if (p.state !== 'replicate' || p.readRequestId !== 0) return
+  const lastIndex = lastIndexToSend(s, role, p)
+  while (p.nextIndex <= lastIndex && hasWindow(s, p)) {
     if (!s.log.locations.isRecent(p.nextIndex)) {
-      requestRead(s, p)
+      requestRead(s, p, lastIndex)
       return
     }
-    sendFromTail(s, role, p)
+    sendFromTail(s, role, p, lastIndex)
   }
 }
 
 /**
- * R-M8: whether this learner must not get entries yet, because another member may count it as a
- * voter: this leader's first entry, or the one that demotes it, is uncommitted. If only the learner
- * had that entry, it would neither campaign nor vote, and the others may need its vote.
+ * R-M8: returns the last entry that this follower may get. Another member may count a learner as a
+ * voter while this leader's first entry, or the learner's demotion, is uncommitted. If only the
+ * learner had that entry, it would neither campaign nor vote, and the others may need its vote.
  */
-function mustAwaitCommit(s: RaftState, role: LeaderRole, p: Progress): boolean {
-  if (p.voter) return false
-  if (s.commitIndex < role.ownFirstIndex) return true
-  if (s.configurationIndex <= s.commitIndex) return false
+function lastIndexToSend(s: RaftState, role: LeaderRole, p: Progress): number {
+  if (p.voter) return s.log.lastIndex
+  if (s.commitIndex < role.ownFirstIndex) return s.commitIndex
+  if (s.configurationIndex <= s.commitIndex) return s.log.lastIndex
   const before = s.log.configurations.at(-2)?.configuration.members ?? []
-  return before.some(({ uid, role }) => uid === p.uid && role === 'voter')
+  const isDemoted = before.some(({ uid, role }) => uid === p.uid && role === 'voter')
+  return isDemoted ? s.commitIndex : s.log.lastIndex
 }
 
 /** Probes with small entries attached: a new leader's no-op then needs no second round trip. */
@@ -98,7 +100,7 @@ function probe(s: RaftState, role: LeaderRole, p: Progress): void {
   let bytes = 0
   let last = p.nextIndex - 1
   while (
-    !mustAwaitCommit(s, role, p) &&
+    last < lastIndexToSend(s, role, p) &&
     s.log.locations.isRecent(last + 1) &&
     bytes + s.log.locations.sizeAt(last + 1) <= PROBE_BYTES
   ) {
@@ -113,14 +115,11 @@ function hasWindow(s: RaftState, p: Progress): boolean {
   return p.inFlightBytes < s.limits.windowBytes && p.framesInFlight < s.limits.windowFrames
 }
 
-function sendFromTail(s: RaftState, role: LeaderRole, p: Progress): void {
+function sendFromTail(s: RaftState, role: LeaderRole, p: Progress, lastIndex: number): void {
   const first = p.nextIndex
   let last = first
   let bytes = s.log.locations.sizeAt(first)
-  while (
-    last < s.log.lastIndex &&
-    bytes + s.log.locations.sizeAt(last + 1) <= s.limits.frameBytes
-  ) {
+  while (last < lastIndex && bytes + s.log.locations.sizeAt(last + 1) <= s.limits.frameBytes) {
     last++
     bytes += s.log.locations.sizeAt(last)
   }
@@ -128,14 +127,14 @@ function sendFromTail(s: RaftState, role: LeaderRole, p: Progress): void {
   p.sent(last, bytes, s.nowTick)
 }
 
-function requestRead(s: RaftState, p: Progress): void {
+function requestRead(s: RaftState, p: Progress, lastIndex: number): void {
   p.readRequestId = s.nextRequestId()
   s.emit({
     kind: 'readEntries',
     peer: p.id,
     requestId: p.readRequestId,
     firstIndex: p.nextIndex,
-    lastIndex: Math.min(s.log.lastIndex, s.log.locations.recentFrom - 1),
+    lastIndex: Math.min(lastIndex, s.log.locations.recentFrom - 1),
     maxBytes: s.limits.frameBytes
   })
 }
