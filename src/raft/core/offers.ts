@@ -32,9 +32,16 @@ export function snapshotFailed(s: RaftState, peer: NodeId, reason: string): void
   const p = awaitingSnapshot(s, peer)
   if (p === null) return
   s.report('warn', `LMQ1010: no snapshot for ${peer} yet: ${reason}`)
-  p.snapshotProblem = `the leader has no snapshot, because ${reason}`
+  retryOffer(s, p, `the leader has no snapshot, because ${reason}`)
+}
+
+/** Schedules the next snapshot for a follower. `problem` is why the last one failed, or null. */
+export function retryOffer(s: RaftState, p: Progress, problem: string | null): void {
+  p.snapshotProblem = problem
   p.snapshot = null
-  p.offerTicks = s.ticks.offerRetry
+  // The trims of a full disk are periodic too. A snapshot that is made during one loses its first
+  // segment, and without jitter so would every later one.
+  p.offerTicks = s.random.between(Math.ceil(s.ticks.offerRetry / 2), s.ticks.offerRetry)
 }
 
 /**

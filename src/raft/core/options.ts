@@ -55,7 +55,7 @@ export interface Timings {
   readonly repairIntervalMs: number
   /** An offer without a response is repeated after this time. */
   readonly offerIntervalMs: number
-  /** Backoff after a snapshot could not be created. After a rejection: 0.5 to 1 times this. */
+  /** The backoff after a snapshot has failed or was rejected is 0.5 to 1 times this. */
   readonly offerRetryMs: number
 }
 

@@ -1,6 +1,6 @@
 import { followLeader } from './follower.ts'
 import { sendPending } from './leaderSend.ts'
-import { awaitingSnapshot } from './offers.ts'
+import { awaitingSnapshot, retryOffer } from './offers.ts'
 import { becomeStopped } from './roles.ts'
 import type { LeaderRole, RaftState } from './state.ts'
 import type { NodeId, SnapshotDoneMessage, SnapshotFacts, SnapshotOfferMessage } from './types.ts'
@@ -21,11 +21,7 @@ export function receiveSnapshotDone(s: RaftState, from: NodeId, m: SnapshotDoneM
     return
   }
   if (!m.ok) s.report('warn', `LMQ1018: ${from} rejected snapshot ${m.snapshotId}: ${m.remark}`)
-  p.snapshotProblem = m.ok ? null : m.remark
-  p.snapshot = null
-  // The trims of a full disk are periodic too. A snapshot that is made during one loses its first
-  // segment, and without jitter so would every later one.
-  p.offerTicks = s.random.between(Math.ceil(s.ticks.offerRetry / 2), s.ticks.offerRetry)
+  retryOffer(s, p, m.ok ? null : m.remark)
 }
 
 export function receiveSnapshotOffer(s: RaftState, from: NodeId, m: SnapshotOfferMessage): void {

@@ -58,7 +58,7 @@ export const FORMER_BUGS: readonly Mutant[] = [
     'true'
   ]),
   undone('P10', 'a rejected snapshot is retried without jitter', 'raft/core/golden', [
-    'raft/core/snapshots',
+    'raft/core/offers',
     'Math.ceil(s.ticks.offerRetry / 2)',
     's.ticks.offerRetry'
   ]),
