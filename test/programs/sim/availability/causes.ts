@@ -25,7 +25,10 @@ export const AFTERMATH_MS = {
   protectedBacklog: 15_000,
   /** The backlog of a protected group spans most of the disks: a configured limit. */
   limit: 15_000,
-  /** A consumer was killed while it had locks or leases, which last for a minute. */
+  /**
+   * A consumer was killed while it had locks or leases, which last for a minute. An orderly one
+   * that closes during an outage cannot release its locks either.
+   */
   consumerKilled: 65_000,
   /** Members of a consumer group have different subscriptions. */
   rollout: 0,

@@ -181,6 +181,13 @@ export class Availability {
     }
   }
 
+  /** Returns whether a broker group has lacked its majority since then, without the aftermath. */
+  hadOutage(sinceMs: number): boolean {
+    return this.#periods.some(
+      ({ cause, untilMs }) => cause === 'outage' && untilMs - AFTERMATH_MS.outage >= sinceMs
+    )
+  }
+
   /** Returns the time from which a broker group must serve again. */
   recoveredMs(brokerName: string): number {
     return Math.max(this.#endOf('outage', brokerName), this.#endOf('failover', brokerName))

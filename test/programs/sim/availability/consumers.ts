@@ -105,9 +105,13 @@ export class Consumer {
     this.#running = null
     availability.release(progress)
     this.#fallBehind()
+    const stoppedMs = this.#host.scheduler.nowMs
     if (how === 'close') await client.close()
-    else if (this.kind === 'orderly' || this.kind === 'pop')
-      availability.happened('consumerKilled', this.group)
+    const keepsLocks =
+      how === 'kill'
+        ? this.kind === 'orderly' || this.kind === 'pop'
+        : this.kind === 'orderly' && availability.hadOutage(stoppedMs)
+    if (keepsLocks) availability.happened('consumerKilled', this.group)
     this.#host.spawn(this.group)
   }
 
