@@ -152,6 +152,11 @@ async function openLocked(
   const bootId = await platform.host.bootId()
   // This comes first, because the database cannot be opened on a full disk.
   const isDiscarded = await finishDiscard(disk, clock, raftDirectory)
+  if (isDiscarded) {
+    // Opening the database and deleting its records would take space instead of freeing it.
+    await disk.remove(join(directory, 'state'))
+    await disk.syncDirectory(directory)
+  }
   const state = await openState(options)
   try {
     if (isDiscarded || persistent.stateRepair.isPending) await discard(state, disk, directory)

@@ -2,6 +2,7 @@ import { type Clock, type DiskSpace, pause } from '../../platform/index.ts'
 import type { SnapshotFacts } from '../core/index.ts'
 import {
   discardBefore,
+  finishDiscard,
   type Manifest,
   type RaftLog,
   type SegmentInfo,
@@ -477,7 +478,10 @@ export class Node implements RaftNode {
     )
     // Entries that found no space were never acknowledged.
     const keepsRest = continues && log.writtenIndex >= start.index
-    await discardBefore(this.#switchOptions(manifest), manifest, keepsRest)
+    const options = this.#switchOptions(manifest)
+    await discardBefore(options, manifest, keepsRest)
+    // The store needs free space to lock its directory again, so this cannot wait for its opening.
+    await finishDiscard(options.disk, options.clock, options.directory)
   }
 
   #switchOptions({ configuration }: Manifest): SwitchOptions {

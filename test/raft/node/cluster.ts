@@ -209,7 +209,11 @@ export class TestNode {
     if (this.dead) return
     const { disk, clock } = this.platform
     const { directory } = this.#options()
+    const segments = async (): Promise<number> => (await disk.list(`${directory}/data`)).length
+    const before = await segments()
     if (await finishDiscard(disk, clock, directory)) {
+      // A store on a full disk cannot lock its directory, and never gets here.
+      if ((await segments()) < before) throw new Error('the node has left discarded segments')
       await this.open({ ...changes, appliedIndex: 0 })
       this.discards.push(this.raft.status())
       return await this.raft.start()
