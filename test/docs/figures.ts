@@ -244,9 +244,9 @@ function stepsTable(): string {
   return table(['schedule', 'result', 'steps', 'suites'], rows)
 }
 
-/** Adds a search to a list, which has one for each target and commit. */
+/** Adds a search to a list, which has one for each target. */
 function joinSearches(all: Search[], next: Search): Search[] {
-  const at = all.findIndex(({ commit, target }) => commit === next.commit && target === next.target)
+  const at = all.findIndex(({ target }) => target === next.target)
   if (at < 0) return [...all, next]
   const { seeds, failed } = all[at]!
   return all.with(at, { ...next, seeds: seeds! + next.seeds!, failed: [...failed, ...next.failed] })
@@ -262,7 +262,7 @@ function searchTable(): string {
       whole(seeds!),
       lost(failed.join(', ') || 'none', failed.length > 0)
     ])
-  return table(['simulation', 'commit', 'seeds', 'failed'], rows)
+  return table(['simulation', 'last searched on', 'seeds', 'failed'], rows)
 }
 
 const TABLES: Readonly<Record<string, () => string>> = {
