@@ -152,10 +152,11 @@ async function openLocked(
   const bootId = await platform.host.bootId()
   // This comes first, because the database cannot be opened on a full disk.
   const isDiscarded = await finishDiscard(disk, clock, raftDirectory)
-  if (isDiscarded) {
-    // Opening the database and deleting its records would take space instead of freeing it.
-    await disk.remove(join(directory, 'state'))
-    await disk.syncDirectory(directory)
+  const statePath = join(directory, 'state')
+  if (isDiscarded && (await disk.exists(statePath))) {
+    // Deleting the database's records would take space. Its directory may be a mount point.
+    for (const { name } of await disk.list(statePath)) await disk.remove(join(statePath, name))
+    await disk.syncDirectory(statePath)
   }
   const state = await openState(options)
   try {

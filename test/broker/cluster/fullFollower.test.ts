@@ -1,6 +1,6 @@
 // tier: thorough (fills real file systems); needs: own-process
 import { spawnSync } from 'node:child_process'
-import { appendFileSync, mkdirSync } from 'node:fs'
+import { appendFileSync, mkdirSync, statSync } from 'node:fs'
 import { setTimeout } from 'node:timers/promises'
 import t from 'tap'
 import { ResponseCode } from '../../../src/protocol/index.ts'
@@ -46,6 +46,8 @@ t.test('a follower whose state takes the last byte of its disk recovers', { skip
   const leader = await leaderOf(brokers)
   const at = brokers.findIndex(broker => broker !== leader)
   const follower = brokers[at]!
+  const stateInode = (): number => statSync(`${roots[at]}/state`).ino
+  const inode = stateInode()
   const client = new TestClient(t, leader.address)
   // How many trims pass before a checkpoint finds no space varies, so only the test has a timeout.
   const sendUntil = async (isDone: () => boolean): Promise<void> => {
@@ -69,4 +71,5 @@ t.test('a follower whose state takes the last byte of its disk recovers', { skip
     return fatals.length > 0 || (!lacksState && appliedIndex >= commitIndex)
   })
   t.strictSame(fatals, [])
+  t.equal(stateInode(), inode, 'the directory stays, because it may be a mount point or a link')
 })
