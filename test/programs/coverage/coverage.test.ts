@@ -1,6 +1,8 @@
 // tier: fast
 import { Script } from 'node:vm'
 import t from 'tap'
+import { modulesIn } from './compiled.ts'
+import { filesWith, MEASURED, MUTATED, TESTS } from './measure.ts'
 import { mutated, mutationsOf } from './mutations.ts'
 import { includes, linesOf, rangesOf } from './ranges.ts'
 
@@ -54,4 +56,14 @@ t.test('a mutation keeps its id when other lines change', async t => {
   const ids = (text: string): string[] => mutationsOf('a.ts', text).map(({ id }) => id)
   t.strictSame(ids(`const other = 1;\n${TEXT}`), ids(TEXT))
   t.equal(new Set(ids(TEXT + TEXT)).size, 2 * ids(TEXT).length)
+})
+
+t.test('each measured test and each mutated source is still at its path', async t => {
+  t.doesNotThrow(() => filesWith(TESTS))
+  t.throws(() => filesWith(['test/raft', 'test/moved']), /No test file begins with test\/moved/)
+  const sources = modulesIn(MEASURED).map(({ source }) => source)
+  t.strictSame(
+    MUTATED.filter(prefix => !sources.some(source => source.startsWith(prefix))),
+    []
+  )
 })

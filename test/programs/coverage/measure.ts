@@ -7,6 +7,19 @@ import type { Report } from './worker.ts'
 
 export const MEASURED = ['src/raft', 'src/store']
 
+/** Beginnings of the paths of the sources that `mutate.ts` changes. */
+export const MUTATED = [
+  'src/raft/log/',
+  'src/store/append/',
+  'src/store/checkpoint/',
+  'src/store/features/lite/lightOffsets',
+  'src/store/features/sendIds/sendIds',
+  'src/store/features/tiered/tieredRetention',
+  'src/store/machine',
+  'src/store/retention/',
+  'src/store/tieredService'
+]
+
 /** Beginnings of the paths of the default test files. A final slash omits `thorough` files. */
 export const TESTS = [
   'test/raft',
@@ -28,26 +41,26 @@ export const TESTS = [
   'test/broker/admin/writeOff',
   'test/broker/cluster/forkArithmetic',
   'test/broker/cluster/forks',
-  'test/broker/cluster/siteFailover',
-  'test/broker/cluster/syncMaster',
+  'test/broker/features/sites/siteFailover',
+  'test/broker/features/slaves/syncMaster',
   'test/broker/cluster/sparkQueries',
   'test/broker/cluster/stateIntegrity',
   'test/broker/cluster/replication',
-  'test/broker/cluster/sites.',
-  'test/broker/core/quotas',
-  'test/broker/consume/filterPull',
+  'test/broker/features/sites/sites.',
+  'test/broker/features/quotas/quotas',
+  'test/broker/features/sqlFilter/filterPull',
   'test/broker/consume/idleState',
-  'test/broker/consume/pop.',
+  'test/broker/features/pop/pop.',
   'test/broker/consume/resets',
-  'test/broker/consume/workers',
+  'test/broker/features/workers/workers',
   'test/broker/metadata/topicEpochs',
-  'test/broker/produce/debounce',
-  'test/broker/produce/jobSends',
+  'test/broker/features/cancel/debounce',
+  'test/broker/features/deduplication/jobSends',
   'test/gateway/pops',
-  'test/broker/consume/orderByKey',
-  'test/broker/consume/lite',
+  'test/broker/features/keyed/orderByKey',
+  'test/broker/features/lite/lite',
   'test/broker/consume/timeToLive.',
-  'test/broker/produce/compaction',
+  'test/broker/features/compaction/compaction',
   'test/programs/model/charges',
   'test/programs/sim/sim.test'
 ]
@@ -56,6 +69,19 @@ const RESULTS = 'build/coverage'
 const CASE_LIMIT_MS = 300_000
 /** Files that share a process: loading tap and the sources takes longer than most of them. */
 const FILES_PER_WORKER = 10
+
+/** Returns the test files that begin with one of `prefixes`. Throws if a prefix selects none. */
+export function filesWith(prefixes: readonly string[]): ReturnType<typeof testFiles> {
+  const all = testFiles()
+  const selected = prefixes.flatMap(prefix => {
+    const files = all.filter(
+      ({ path, tier }) => path.startsWith(prefix) && !(tier === 'thorough' && prefix.endsWith('/'))
+    )
+    if (files.length === 0) throw new Error(`No test file begins with ${prefix}.`)
+    return files
+  })
+  return all.filter(file => selected.includes(file))
+}
 
 /**
  * Resolves to the reports of all cases in the test files that begin with one of `prefixes`. Runs a
@@ -66,12 +92,7 @@ export async function measure(
   prefixes: readonly string[],
   workers: number
 ): Promise<Report[]> {
-  const files = testFiles().filter(({ path, tier }) =>
-    prefixes.some(
-      prefix => path.startsWith(prefix) && !(tier === 'thorough' && prefix.endsWith('/'))
-    )
-  )
-  if (files.length === 0) throw new Error(`No test file begins with ${prefixes.join(' or ')}.`)
+  const files = filesWith(prefixes)
   const version = hashOf(...modules.map(({ text }) => text))
   const resultOf = (file: string): string =>
     `${RESULTS}/${version}/${hashOf(file, readFileSync(compiledPath(file), 'utf8'))}.json`

@@ -12,13 +12,12 @@ import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import process from 'node:process'
 import { parseArgs } from 'node:util'
 import { compiledPath, hashOf, type Module, modulesIn } from './compiled.ts'
-import { MEASURED, measure, TESTS } from './measure.ts'
+import { MEASURED, MUTATED, measure, TESTS } from './measure.ts'
 import { type Mutation, mutated, mutationsOf } from './mutations.ts'
 import { includes } from './ranges.ts'
 import { runCases } from './runCases.ts'
 import type { Report } from './worker.ts'
 
-const MUTATED = /^src\/(?:raft\/log\/|store\/(?:append\/|checkpoint\/|retention\/|machine\.ts))/
 const COPY = `build-mutant-${process.pid}`
 const REASONS = readFileSync('docs/internals/coverage.md', 'utf8')
 /** A case has hung if it takes this long, plus a multiple of its usual time, ms. */
@@ -102,7 +101,7 @@ async function evaluate({ source, text }: Module, mutation: Mutation): Promise<[
 }
 
 const all = modules
-  .filter(({ source }) => MUTATED.test(source))
+  .filter(({ source }) => MUTATED.some(prefix => source.startsWith(prefix)))
   .flatMap(module =>
     mutationsOf(module.source, module.text).map(mutation => ({ module, mutation }))
   )
