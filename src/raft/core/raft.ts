@@ -29,7 +29,7 @@ import {
 import { receiveAppendReply } from './replies.ts'
 import { becomeStopped, fatal } from './roles.ts'
 import {
-  isNeeded,
+  isUseful,
   receiveSnapshotDone,
   receiveSnapshotOffer,
   snapshotAbandoned,
@@ -477,9 +477,9 @@ export class Raft {
     return this.#s.lacksState
   }
 
-  /** Whether this node lacks the snapshot's last entry, an intact log up to it, or its state. */
+  /** Whether this node cannot store or lacks the snapshot's entries, or lacks its state. */
   needsSnapshot(snapshot: SnapshotFacts): boolean {
-    return this.#s.role.kind !== 'stopped' && isNeeded(this.#s, snapshot)
+    return this.#s.role.kind !== 'stopped' && isUseful(this.#s, snapshot)
   }
 
   /**

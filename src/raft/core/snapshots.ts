@@ -30,8 +30,16 @@ export function receiveSnapshotOffer(s: RaftState, from: NodeId, m: SnapshotOffe
   if (role === null) return
   const { snapshotId, index, indexTerm, headerCrc } = m
   const snapshot: SnapshotFacts = { snapshotId, index, indexTerm, headerCrc }
-  if (isNeeded(s, snapshot)) s.emit({ kind: 'installSnapshot', from, snapshot })
+  if (isUseful(s, snapshot)) s.emit({ kind: 'installSnapshot', from, snapshot })
   else sendDone(s, from, snapshotId, true, '')
+}
+
+/**
+ * Whether to act on an offer. A node that has the snapshot's last entry only in memory, for lack of
+ * space, learns from it what to delete (R-S2). While commits wait for it, no later offer has more.
+ */
+export function isUseful(s: RaftState, snapshot: SnapshotFacts): boolean {
+  return (s.diskLevel === 'full' && snapshot.index > s.log.durableIndex) || isNeeded(s, snapshot)
 }
 
 /**
@@ -39,7 +47,7 @@ export function receiveSnapshotOffer(s: RaftState, from: NodeId, m: SnapshotOffe
  * (R-S). A node that lacks its state takes it from a snapshot of any entry, and keeps its log
  * entries after that one.
  */
-export function isNeeded(s: RaftState, { index, indexTerm }: SnapshotFacts): boolean {
+function isNeeded(s: RaftState, { index, indexTerm }: SnapshotFacts): boolean {
   if (s.lacksState && index >= s.log.firstIndex - 1) return true
   // R-D15: a replay may have stopped at a committed entry that is written off.
   if (index <= s.commitIndex)

@@ -1,6 +1,7 @@
 // tier: thorough (waits for elections in real time)
 import { open, rm } from 'node:fs/promises'
 import { join } from 'node:path'
+import { setTimeout } from 'node:timers/promises'
 import t, { type Test } from 'tap'
 import { directoryBytes } from '../../../src/platform/index.ts'
 import type { RaftLog } from '../../../src/raft/log/index.ts'
@@ -218,6 +219,44 @@ t.test('a follower that makes space keeps every entry that the leader has not tr
   t.ok(away.raft.log.firstIndex > 1 && away.raft.log.firstIndex < lastIndex)
   t.match(away.discards, [{ lastIndex }])
   await cluster.agreeOn(texts)
+})
+
+/** Returns a group whose follower `away` can write no more. */
+async function withoutSpace(t: Test): Promise<Three> {
+  const three = await withFullFollower(t)
+  const { cluster, texts, leader, away } = three
+  await away.start(away.kept())
+  await propose(leader, texts, 1)
+  await cluster.agreeOn(texts)
+  await until(() => away.raft.durableIndex === leader.raft.commitIndex, 'it has stored all')
+  away.platform.trouble = async (operation, path) => {
+    if (operation !== 'write' || !path.includes('/data/')) return null
+    away.platform.disk.space = async () => ({ totalBytes: away.diskBytes!, freeBytes: 0 })
+    return Object.assign(new Error('ENOSPC: planted'), { code: 'ENOSPC' })
+  }
+  return three
+}
+
+t.test('a full follower makes space if it has the last commit only in memory', async t => {
+  const { cluster, texts, leader, away, other } = await withoutSpace(t)
+  await propose(leader, texts, 1)
+  await cluster.agreeOn(texts)
+  // No commit follows, so no snapshot ever has an entry that the follower has not received.
+  await other.raft.stop()
+  await leader.trimTo(-4)
+  await until(() => away.installs === 1, 'it has a state again')
+  await propose(leader, texts, 1)
+  await cluster.agreeOn(texts, [leader, away])
+})
+
+t.test('a full follower that has stored the last commit keeps its state', async t => {
+  const { leader, away, other } = await withoutSpace(t)
+  await other.raft.stop()
+  await leader.trimTo(-4)
+  leader.propose('waits', 900)
+  await until(() => leader.logged('Snapshot ready'), 'it gets offers')
+  await setTimeout(1000)
+  t.strictSame(away.discards, [])
 })
 
 t.test('a follower that has lost its state needs no space for a second log', async t => {
