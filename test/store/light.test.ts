@@ -75,22 +75,33 @@ t.test('light message queues', async t => {
   })
 
   t.test('take back the offsets of a rejected message', async t => {
-    const { store } = await openLeader(t.testdir())
+    const { store, node } = await openLeader(t.testdir())
     t.teardown(() => store.stop())
     await store.execute({ type: 'beginLight' })
     const huge = { ...named('', A), body: Buffer.alloc(13 * 1024 * 1024) }
-    t.equal(
-      store.append(huge, {
-        queueOffset: 0,
-        physicalOffset: 0,
-        storeTimestamp: 0,
-        stored() {},
-        failed() {}
-      }),
-      'tooLarge'
+    const waiter = {
+      queueOffset: 0,
+      physicalOffset: 0,
+      storeTimestamp: 0,
+      stored() {},
+      failed() {}
+    }
+    t.equal(store.append(huge, waiter), 'tooLarge')
+    t.equal(store.tables.light.count, 0, 'no empty queue remains')
+    node.automatic = false
+    const first = send(store, named('1', A))
+    t.equal(store.append(huge, waiter), 'tooLarge')
+    const second = send(store, named('2', A))
+    node.commit()
+    await Promise.all([first, second])
+    t.strictSame(await read(store, A), ['1', '2'])
+    t.strictSame(
+      messagesOf(await pull(store, { topic: 'T' })).map(({ properties }) =>
+        properties.get('INNER_MULTI_QUEUE_OFFSET')
+      ),
+      ['0', '1'],
+      'a pending message keeps its offset'
     )
-    await send(store, named('1', A))
-    t.strictSame(await read(store, A), ['1'])
   })
 
   t.test('are the same after a restart, however long they are', async t => {

@@ -1,6 +1,7 @@
 // tier: fast
 /** Compares the losses of every possible trim of two queues with a count of single messages. */
 import t from 'tap'
+import { newGroup } from '../../src/broker/metadata/groups/unusedGroups.ts'
 import { newTopic } from '../../src/broker/metadata/topics/index.ts'
 import { popRetryTopics } from '../../src/protocol/index.ts'
 import {
@@ -102,4 +103,15 @@ t.test('a POP retry topic belongs to its group before that has read it', async t
     await backlogsOf(host),
     names.map(name => [name, 'a', 0])
   )
+})
+
+t.test('of the groups that are bound to a topic, only wildcard ones await all of it', async t => {
+  const host = hostWith({})
+  const bound = { 'lite.bind.topic': 'Unread' }
+  for (const [name, attributes] of [
+    ['selective', bound],
+    ['wildcard', { ...bound, 'lite.sub.wildcard': 'true' }]
+  ] as const)
+    host.tables.apply({ type: 'putGroup', group: { ...newGroup(name), attributes } }, 0, 0, 0)
+  t.strictSame(await backlogsOf(host), [['Unread', 'wildcard', 0]])
 })
