@@ -197,6 +197,10 @@ export class Environment {
         }
       },
       log: {
+        // A round that a failed read has ended commits nothing, and has rejected its operations.
+        beginRound: () => {
+          if (effects.splice(0).length > 0) this.count('abandoned rounds')
+        },
         queueIds: () => [...queues.keys()].filter(queueId => queues[queueId]!.length > 0),
         minOffset: queueId => this.#minOffset(queueId),
         maxOffset: queueId => queues[queueId]!.length,
