@@ -170,9 +170,28 @@ export class LastingFaults {
     return term
   }
 
+  /** Whether a majority of the voters still follows a leader from before this term. */
+  #hasEarlierLeader(term: number): boolean {
+    const coreOf = (id: string) => this.#cluster.nodes.get(id)?.core
+    return [...this.#cluster.nodes.values()].some(({ id: leaderId, core }) => {
+      if (core?.role !== 'leader' || core.term >= term) return false
+      const voters = core.configuration!.members.filter(({ role }) => role === 'voter')
+      const following = voters.filter(
+        ({ id }) => coreOf(id)?.term === core.term && coreOf(id)?.leaderId === leaderId
+      )
+      return 2 * following.length > voters.length
+    })
+  }
+
   #checkElections(): void {
     const term = this.#highestTerm()
     if (term <= this.#term) return
+    if (this.#hasEarlierLeader(term)) {
+      // Campaigns that its voters rejected (R-E4) interrupted nothing. The last one may still count.
+      this.#firstTerm += term - 1 - this.#term
+      this.#term = term - 1
+      return
+    }
     this.#term = term
     this.#termSinceMs = this.nowMs
     const elections = term - this.#firstTerm
