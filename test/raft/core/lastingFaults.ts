@@ -186,7 +186,11 @@ export class LastingFaults {
   #checkElections(): void {
     const term = this.#highestTerm()
     if (term <= this.#term) return
-    if (this.#hasEarlierLeader(term)) {
+    // A node that is cut off wins no pre-votes, so its terms always count.
+    const isCutOff = [...this.#faults].some(
+      ([{ core }, fault]) => core?.term === term && ['isolated', 'deaf', 'mute'].includes(fault)
+    )
+    if (!isCutOff && this.#hasEarlierLeader(term)) {
       // Campaigns that its voters rejected (R-E4) interrupted nothing. The last one may still count.
       this.#firstTerm += term - 1 - this.#term
       this.#term = term - 1

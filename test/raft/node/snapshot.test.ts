@@ -1,7 +1,6 @@
 // tier: thorough (waits for elections in real time)
 import { open, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { setTimeout } from 'node:timers/promises'
 import t, { type Test } from 'tap'
 import { directoryBytes } from '../../../src/platform/index.ts'
 import type { RaftLog } from '../../../src/raft/log/index.ts'
@@ -240,23 +239,26 @@ async function withoutSpace(t: Test): Promise<Three> {
 t.test('a full follower makes space if it has the last commit only in memory', async t => {
   const { cluster, texts, leader, away, other } = await withoutSpace(t)
   await propose(leader, texts, 1)
-  await cluster.agreeOn(texts)
+  await cluster.agreeOn(texts, [leader, other])
+  await until(() => away.raft.status().lastIndex === leader.raft.commitIndex, 'it has received all')
   // No commit follows, so no snapshot ever has an entry that the follower has not received.
   await other.raft.stop()
   await leader.trimTo(-4)
   await until(() => away.installs === 1, 'it has a state again')
-  await propose(leader, texts, 1)
+  // The leader had no majority while the follower reopened, and may have stepped down.
+  await until(() => away.raft.leaderId !== null, 'it has a leader')
+  await propose(await cluster.leader(), texts, 1)
   await cluster.agreeOn(texts, [leader, away])
 })
 
 t.test('a full follower that has stored the last commit keeps its state', async t => {
-  const { leader, away, other } = await withoutSpace(t)
+  const { cluster, leader, away, other } = await withoutSpace(t)
   await other.raft.stop()
   await leader.trimTo(-4)
   leader.propose('waits', 900)
   await until(() => leader.logged('Snapshot ready'), 'it gets offers')
-  await setTimeout(1000)
-  t.strictSame(away.discards, [])
+  await cluster.pass(1000)
+  t.notOk(away.logged('LMQ1060'))
 })
 
 t.test('a follower that has lost its state needs no space for a second log', async t => {
