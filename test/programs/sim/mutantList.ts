@@ -867,14 +867,24 @@ export const MUTANTS: readonly Mutant[] = [
       CONSTANT_TIMEOUT
     ]
   },
-  one(
-    'L4',
-    'a preferred leader whose terms fail gets leadership back at once',
-    'core',
-    `${CORE}/transfer.js`,
-    'return s.backoff.remainingTicks(p.id, s.nowTick) > 0;',
-    'return false;'
-  ),
+  {
+    id: 'L4',
+    // R-T6 alone keeps the elections within their bound. Golden scripts find the first edit.
+    bug: 'a preferred leader whose terms fail gets leadership back at once (R-T3 and R-T6)',
+    by: 'core',
+    edits: [
+      {
+        file: `${CORE}/transfer.js`,
+        from: 'return s.backoff.remainingTicks(p.id, s.nowTick) > 0;',
+        to: 'return false;'
+      },
+      {
+        file: `${CORE}/transfer.js`,
+        from: 'preferred === undefined || s.backoff.isUnstable(s.nowTick)',
+        to: 'preferred === undefined'
+      }
+    ]
+  },
   one(
     'L5',
     'a member that lags keeps its consumers',
