@@ -90,7 +90,8 @@ export class LastingFaults {
   #sends: Send[] = []
   #nextSendMs = 0
   #succeeded = 0
-  #firstTerm = 0
+  #elections = 0
+  /** Highest term that is counted or forgiven. */
   #term = 0
   #termSinceMs = 0
 
@@ -125,8 +126,7 @@ export class LastingFaults {
       node.step({ kind: 'diskPressure', level: 'ok', freePermille: 900 })
     }
     for (const node of cluster.nodes.values()) node.checkpoint()
-    this.#firstTerm = this.#highestTerm()
-    this.#term = this.#firstTerm
+    this.#term = this.#highestTerm()
     this.#timed.after(this.#faultsFromMs, () => {
       for (const [node, fault] of this.#faults) this.#inject(node, fault)
       this.#succeeded = 0
@@ -136,7 +136,7 @@ export class LastingFaults {
       this.#checkElections()
       const { nowMs } = this
       const stableMs = nowMs - Math.max(this.#termSinceMs, this.#faultsFromMs)
-      return isPhaseOver(this.#succeeded, this.#term - this.#firstTerm, stableMs, nowMs)
+      return isPhaseOver(this.#succeeded, this.#elections, stableMs, nowMs)
     })
   }
 
@@ -192,13 +192,13 @@ export class LastingFaults {
     )
     if (!isCutOff && this.#hasEarlierLeader(term)) {
       // Campaigns that its voters rejected (R-E4) interrupted nothing. The last one may still count.
-      this.#firstTerm += term - 1 - this.#term
       this.#term = term - 1
       return
     }
+    this.#elections += term - this.#term
     this.#term = term
     this.#termSinceMs = this.nowMs
-    const elections = term - this.#firstTerm
+    const elections = this.#elections
     if (elections > electionsMax(this.nowMs))
       this.#fail(`too many elections under lasting faults: ${elections} in ${this.nowMs} ms`)
   }
