@@ -173,8 +173,17 @@ const links: Fault[] = [
       began(node)
       const seed = fixture.random.below(2 ** 31)
       const holdMs = fixture.random.between(HOLD_MS_MIN, HOLD_MS_MAX)
-      const count = await fixture.agent<number>({ op: 'strangers', node, seed, holdMs })
-      await fixture.reports(node, 'LMQ104[34]', '-v')
+      let count = 0
+      let hasCheckEnded = false
+      // A member logs each reason at most twice a minute, also if an earlier fault had it.
+      const sendNoise = async (): Promise<void> => {
+        while (!hasCheckEnded)
+          count += await fixture.agent<number>({ op: 'strangers', node, seed, holdMs })
+      }
+      const named = fixture.reports(node, 'LMQ104[34]', '-v').finally(() => {
+        hasCheckEnded = true
+      })
+      await Promise.all([named, sendNoise()])
       return `${count} connections that sent noise, a quarter of them within TLS`
     },
     { ownOnly: true, calm: true }
