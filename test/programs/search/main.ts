@@ -8,7 +8,7 @@ import { appendFileSync } from 'node:fs'
 import process from 'node:process'
 import { Command, InvalidArgumentError } from 'commander'
 import { keep, renew } from './keep.ts'
-import { type Searched, search } from './search.ts'
+import { type Searched, STOP_SIGNALS, search } from './search.ts'
 import { TARGETS, type Target, targetOf } from './targets.ts'
 
 /** From here on, seeds use every feature of their simulation. The end leaves room in 31 bits. */
@@ -60,7 +60,7 @@ async function searchAll(targets: readonly Target[]): Promise<boolean> {
   const record = (fields: object): void =>
     appendFileSync(options.out, `${JSON.stringify({ time: new Date(), ...build, ...fields })}\n`)
   const stop = new AbortController()
-  for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => stop.abort())
+  for (const signal of STOP_SIGNALS) process.on(signal, () => stop.abort())
   const endMs = performance.now() + options.minutes * 60_000
   let hasPassed = true
   let count = 0

@@ -109,3 +109,21 @@ t.test('a seed that ends its process fails, and the search goes on', async t => 
   t.strictSame(result, { seeds: 4, lastSeed: 4, failed: [2, 4] })
   t.equal(failures[0], 'its process ended with 3')
 })
+
+t.test('a seed that is interrupted with its search neither counts nor fails', async t => {
+  const folder = t.testdir({
+    'worker.mjs':
+      "process.on('message', seed => seed < 3 ? process.send({ violation: seed > 1 ? 'bug' : null }) : process.kill(process.pid, 'SIGINT'))"
+  })
+  const stop = new AbortController()
+  const result = await search(targetOf('core'), {
+    firstSeed: 1,
+    durationMs: 600_000,
+    workers: 1,
+    signal: stop.signal,
+    worker: pathToFileURL(join(folder, 'worker.mjs')),
+    // The next seed has begun by then.
+    onFailure: () => setImmediate(() => stop.abort())
+  })
+  t.strictSame(result, { seeds: 2, lastSeed: 2, failed: [2] })
+})

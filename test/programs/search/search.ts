@@ -12,6 +12,8 @@ const FAILURES_MAX = 10
 const DIFFERENTIAL_SEEDS = 200_000
 /** With few sessions at a time, few seeds are unfinished when the time is over. */
 const DIFFERENTIAL_SESSIONS = 4
+/** The signals that interrupt a search. */
+export const STOP_SIGNALS = ['SIGINT', 'SIGTERM'] as const
 
 export interface SearchOptions {
   readonly firstSeed: number
@@ -68,6 +70,8 @@ export async function search(target: Target, options: SearchOptions): Promise<Se
       })
       const seed = nextSeed++
       const violation = await runIn(worker, seed)
+      // Ctrl-C and a schedule's stop signal the whole process group. That seed has no verdict.
+      if (signal.aborted && STOP_SIGNALS.some(name => name === worker?.signalCode)) break
       onSeed(seed, violation)
       if (violation === null) continue
       // A failed run may have left its globals changed.
