@@ -3,7 +3,7 @@
  * theirs. `commit(2, '--seeds 1..9')` takes two minutes on each commit; steps.ts explains the fields.
  */
 import { DISK, OWN_PROCESS, testFiles } from './declarations.ts'
-import { commit, night, release, type Suite } from './steps.ts'
+import { commit, night, release, type Step, type Suite } from './steps.ts'
 
 const JAVA = ['java', 'mvn']
 
@@ -73,6 +73,9 @@ const tiers = (): Suite[] => [
   }
 ]
 
+const search = (target: string, minutes: number, needs: readonly string[] = []): Step =>
+  night(minutes, `--only ${target} --minutes ${minutes} --workers 2`, { needs })
+
 const SIMULATIONS: Suite[] = [
   {
     name: 'sim',
@@ -140,10 +143,21 @@ const SIMULATIONS: Suite[] = [
     checks: 'fresh seeds of all simulations, the model and the differential test: --minutes 10',
     after: 'src/raft, src/store, src/broker',
     command: `env TZ=UTC ${program('search/main')}`,
-    needs: JAVA,
     results: 'output',
     cores: 'all',
-    steps: [night(120, '--minutes 120 --workers 2')]
+    // Two hours, in a step for each target: --resume then repeats only the one that has failed.
+    steps: [
+      search('core', 21),
+      search('cluster', 21),
+      search('healthy', 31),
+      search('bucket', 5),
+      search('scaling', 11),
+      search('forks', 5),
+      search('keys', 5),
+      search('model', 11),
+      search('differential-5.5.1', 5, JAVA),
+      search('differential-4.9.7', 5, JAVA)
+    ]
   },
   {
     name: 'mutants',
