@@ -1,12 +1,21 @@
 // tier: thorough (starts many brokers)
 /** A group that starts empty under a used name is a fork (R-F6). */
 import { rename } from 'node:fs/promises'
+import { setImmediate } from 'node:timers/promises'
 import t, { type Test } from 'tap'
 import { GROUP_LOGS } from '../../../src/broker/cluster/registration/formerLogs.ts'
+import { newTopic } from '../../../src/broker/metadata/topics/index.ts'
 import { GROUP_RECORDS, RequestCode, ResponseCode } from '../../../src/protocol/index.ts'
 import { freePorts } from '../../helpers/freePorts.ts'
 import { startNameServer } from '../../namesrv/helpers.ts'
-import { eventually, newDirectory, TestClient, until } from '../helpers.ts'
+import {
+  eventually,
+  memberSettings,
+  newDirectory,
+  startBroker,
+  TestClient,
+  until
+} from '../helpers.ts'
 import { Forking, named } from './forking.ts'
 
 async function withNameServer(t: Test) {
@@ -48,6 +57,8 @@ t.test('each wipe leaps, also while the name server restarts', async t => {
     }),
     { remark: /until this new broker group has reached a name server/ }
   )
+  const retry = await operator.send('%RETRY%G', 'after a failed send-back')
+  t.match(retry.remark, /until this new broker group has reached a name server/)
   await start()
   const first = await fill(site)
   t.match(await site.queue().pull(3), { code: ResponseCode.PULL_OFFSET_MOVED, next: first })
@@ -69,3 +80,26 @@ t.test('the record of a removed group is enough, without a log id', async t => {
   await client.invoke(RequestCode.PUT_KV_CONFIG, record)
   t.ok((await fill(await Forking.start(t, { namesrvAddr }))) > 1_000_000)
 })
+
+// Found by seed 2033044977 of the fork simulation.
+t.test(
+  'a topic that is requested before the first entry is applied waits for the leap',
+  async t => {
+    const { namesrvAddr, client } = await withNameServer(t)
+    await client.invoke(RequestCode.PUT_KV_CONFIG, {
+      namespace: GROUP_LOGS,
+      key: 'b',
+      value: 'old'
+    })
+    const members = await memberSettings(3, { namesrvAddr })
+    const brokers = await Promise.all(members.map(settings => startBroker(t, settings)))
+    // Each of these states lasts for a round trip only, which `until` could miss.
+    while (!brokers.some(({ term }) => term.isActive)) await setImmediate()
+    const { topics, store, clusterMetadata } = brokers.find(({ term }) => term.isActive)!
+    t.notOk(clusterMetadata.isJoining, 'the leader has only proposed its first entries')
+    const created = topics.ensure(newTopic('T', 1), '127.0.0.1:1')
+    while (topics.find('T') === undefined) await setImmediate()
+    t.ok(store.tables.epochs.epochBaseOffset('T', 0) > 1_000_000)
+    await created
+  }
+)

@@ -84,6 +84,7 @@ export function topicPlacements(broker: Needs, remove: RemoveTopic): Feature & S
   const { store, topics, registration } = broker
   topics.placements = {
     admit: (term, settings) => term.get(Placements).admit(settings, true),
+    awaitNameCheck: (term, topic) => term.get(Placements).awaitNameCheck(topic),
     record: (term, topic) => term.get(Placements).record(topic),
     isWritableElsewhere: topic => isWritableElsewhere(broker, topic)
   }
@@ -150,18 +151,27 @@ export class Placements {
     return admitted
   }
 
+  /**
+   * Resolves when the topic cannot reuse the offsets of a wiped group, whose route clients may still
+   * have (R-F6). Rejects with PlacementError.
+   */
+  async awaitNameCheck(topic: string): Promise<void> {
+    // The mark of a new group may only be proposed.
+    if (this.#broker.store.tables.topics.size === 0) await this.#term.barrier(CLUSTER)
+    if (!awaitsNameCheck(this.#broker)) return
+    await queryNameServers(this.#broker, this.#term).catch((error: unknown) => {
+      this.#term.throwIfEnded()
+      throw new PlacementError(
+        ResponseCode.SERVICE_NOT_AVAILABLE,
+        `topic[${topic}] is not created until this new broker group has reached a name server: ${reasonOf(error)}`
+      )
+    })
+  }
+
   async #admitted(settings: TopicSettings, isAutomatic: boolean): Promise<TopicSettings> {
     const { topicName: name } = settings
     const { clusterMetadata, platform } = this.#broker
-    // Producers may still have the route of a wiped group, and must not reuse its offsets (R-F6).
-    if (awaitsNameCheck(this.#broker))
-      await queryNameServers(this.#broker, this.#term).catch((error: unknown) => {
-        this.#term.throwIfEnded()
-        throw new PlacementError(
-          ResponseCode.SERVICE_NOT_AVAILABLE,
-          `topic[${name}] is not created until this new broker group has reached a name server: ${reasonOf(error)}`
-        )
-      })
+    await this.awaitNameCheck(name)
     const others = otherPlacements(this.#broker, name)
     // A new group that waits for the others does not know yet which of them have the topic.
     const isWaiting = clusterMetadata.isJoining && hasAccounts(this.#broker)

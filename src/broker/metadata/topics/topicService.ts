@@ -58,6 +58,8 @@ export class PlacementError extends Error {
 interface TopicPlacements {
   /** Resolves to the settings with which a client may create it. Rejects with PlacementError. */
   admit(term: LeaderTerm, settings: TopicSettings): Promise<TopicSettings>
+  /** Resolves when it cannot reuse a wiped group's offsets (R-F6). Rejects with PlacementError. */
+  awaitNameCheck(term: LeaderTerm, topic: string): Promise<void>
   /** Tells the other groups that it was created here. */
   record(term: LeaderTerm, topic: string): Promise<void>
   /** Returns whether its producers can send to another group instead. */
@@ -241,6 +243,8 @@ export class TopicService {
     try {
       const { term } = this.#broker
       await this.#memory.reserving(bytesOfTopic(settings), async () => {
+        // Consumers send to retry and dead-letter topics themselves if a send-back fails.
+        if (isGroupTopic(name)) await this.placements?.awaitNameCheck(term, name)
         const topic =
           isForClient && this.placements !== null
             ? await this.placements.admit(term, settings)
