@@ -14,6 +14,7 @@ import {
   newDirectory,
   startBroker,
   TestClient,
+  TIMEOUT_MS,
   until
 } from '../helpers.ts'
 import { Forking, named } from './forking.ts'
@@ -25,6 +26,12 @@ async function withNameServer(t: Test) {
   const { server } = await start()
   const namesrvAddr = `127.0.0.1:${port}`
   return { server, start, namesrvAddr, client: new TestClient(t, namesrvAddr) }
+}
+
+/** Like `until`, for a state that lasts for one round trip only. */
+async function untilFirstTick(condition: () => boolean): Promise<void> {
+  for (const endMs = performance.now() + TIMEOUT_MS; !condition(); await setImmediate())
+    if (performance.now() > endMs) throw new Error(`not within ${TIMEOUT_MS} ms: ${condition}`)
 }
 
 /** Sends three messages once the group has joined. Resolves to the offset of the first. */
@@ -58,7 +65,7 @@ t.test('each wipe leaps, also while the name server restarts', async t => {
     { remark: /until this new broker group has reached a name server/ }
   )
   const retry = await operator.send('%RETRY%G', 'after a failed send-back')
-  t.match(retry.remark, /until this new broker group has reached a name server/)
+  t.match(retry, { code: ResponseCode.SERVICE_NOT_AVAILABLE, remark: /has reached a name server/ })
   await start()
   const first = await fill(site)
   t.match(await site.queue().pull(3), { code: ResponseCode.PULL_OFFSET_MOVED, next: first })
@@ -93,12 +100,11 @@ t.test(
     })
     const members = await memberSettings(3, { namesrvAddr })
     const brokers = await Promise.all(members.map(settings => startBroker(t, settings)))
-    // Each of these states lasts for a round trip only, which `until` could miss.
-    while (!brokers.some(({ term }) => term.isActive)) await setImmediate()
+    await untilFirstTick(() => brokers.some(({ term }) => term.isActive))
     const { topics, store, clusterMetadata } = brokers.find(({ term }) => term.isActive)!
     t.notOk(clusterMetadata.isJoining, 'the leader has only proposed its first entries')
     const created = topics.ensure(newTopic('T', 1), '127.0.0.1:1')
-    while (topics.find('T') === undefined) await setImmediate()
+    await untilFirstTick(() => topics.find('T') !== undefined)
     t.ok(store.tables.epochs.epochBaseOffset('T', 0) > 1_000_000)
     await created
   }

@@ -19,7 +19,7 @@ import { originOf, respondTo } from '../../core/caller.ts'
 import type { Caller, Handler, HandlerResult } from '../../core/handler.ts'
 import { directCaller, markNotLeader, unwrapForwarded } from '../../core/members/mark.ts'
 import { isCommitOfMember } from '../../metadata/clients/index.ts'
-import { LimitReachedError } from '../../metadata/topics/index.ts'
+import { LimitReachedError, PlacementError } from '../../metadata/topics/index.ts'
 import type { ClusterContext } from '../context.ts'
 import { type Forwarder, MemberHandshakes } from '../forward/index.ts'
 import { Addressees } from './addressees.ts'
@@ -293,6 +293,7 @@ export class Dispatcher {
     caller: Caller,
     error: unknown
   ): RemotingCommand | null {
+    if (error instanceof PlacementError) return response(error.responseCode, error.message)
     if (error instanceof LimitReachedError || error instanceof StoreError)
       return response(ResponseCode.SYSTEM_ERROR, error.message)
     if (!(error instanceof NotLeaderError) || handler.receiver !== 'leader') throw error

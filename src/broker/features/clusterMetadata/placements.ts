@@ -84,7 +84,8 @@ export function topicPlacements(broker: Needs, remove: RemoveTopic): Feature & S
   const { store, topics, registration } = broker
   topics.placements = {
     admit: (term, settings) => term.get(Placements).admit(settings, true),
-    awaitNameCheck: (term, topic) => term.get(Placements).awaitNameCheck(topic),
+    // A leader that copies a RocketMQ master holds no placements, and continues that log.
+    awaitNameCheck: async (term, topic) => term.find(Placements)?.awaitNameCheck(topic),
     record: (term, topic) => term.get(Placements).record(topic),
     isWritableElsewhere: topic => isWritableElsewhere(broker, topic)
   }
@@ -152,8 +153,8 @@ export class Placements {
   }
 
   /**
-   * Resolves when the topic cannot reuse the offsets of a wiped group, whose route clients may still
-   * have (R-F6). Rejects with PlacementError.
+   * Resolves when the topic cannot reuse the offsets of a wiped group, whose route clients may
+   * still have (R-F6). Rejects with PlacementError.
    */
   async awaitNameCheck(topic: string): Promise<void> {
     // The mark of a new group may only be proposed.
