@@ -4,7 +4,6 @@ import { join } from 'node:path'
 import process from 'node:process'
 import t, { type Test } from 'tap'
 import { parse } from 'yaml'
-import { TARGETS } from '../programs/search/targets.ts'
 import { countCases } from './cases.ts'
 import { fakeSuite } from './fakeSuite.ts'
 import { runReported } from './runSuite.ts'
@@ -68,14 +67,6 @@ t.test('each suite has a unique name, and its programs exist', async t => {
   t.strictSame(
     sources.filter(path => !existsSync(path)),
     []
-  )
-})
-
-t.test('the night searches each target', async t => {
-  const steps = stepsOf(suites, 'night').filter(({ suite }) => suite.name === 'search')
-  t.strictSame(
-    steps.map(({ argv }) => argv[argv.indexOf('--only') + 1]),
-    TARGETS.map(({ name }) => name)
   )
 })
 

@@ -2,6 +2,7 @@
  * Declares all suites, and their steps in each schedule, from which `.ci/run` and the workflows take
  * theirs. `commit(2, '--seeds 1..9')` takes two minutes on each commit; steps.ts explains the fields.
  */
+import { TARGETS, type Target } from '../programs/search/targets.ts'
 import { DISK, OWN_PROCESS, testFiles } from './declarations.ts'
 import { commit, night, release, type Step, type Suite } from './steps.ts'
 
@@ -73,8 +74,11 @@ const tiers = (): Suite[] => [
   }
 ]
 
-const search = (target: string, minutes: number, needs: readonly string[] = []): Step =>
-  night(minutes, `--only ${target} --minutes ${minutes} --workers 2`, { needs })
+function search({ name, share, release }: Target): Step {
+  const minutes = Math.round((120 * share) / TARGETS.reduce((sum, each) => sum + each.share, 0))
+  const needs = release === undefined ? [] : JAVA
+  return night(minutes, `--only ${name} --minutes ${minutes} --workers 2`, { needs })
+}
 
 const SIMULATIONS: Suite[] = [
   {
@@ -146,18 +150,7 @@ const SIMULATIONS: Suite[] = [
     results: 'output',
     cores: 'all',
     // Two hours, in a step for each target: --resume then repeats only the one that has failed.
-    steps: [
-      search('core', 21),
-      search('cluster', 21),
-      search('healthy', 31),
-      search('bucket', 5),
-      search('scaling', 11),
-      search('forks', 5),
-      search('keys', 5),
-      search('model', 11),
-      search('differential-5.5.1', 5, JAVA),
-      search('differential-4.9.7', 5, JAVA)
-    ]
+    steps: [search(TARGETS[0]), ...TARGETS.slice(1).map(search)]
   },
   {
     name: 'mutants',

@@ -64,7 +64,7 @@ function differential(release: string): Target {
   }
 }
 
-export const TARGETS: readonly Target[] = [
+export const TARGETS: readonly [Target, ...Target[]] = [
   {
     name: 'core',
     share: 4,
