@@ -96,6 +96,7 @@ const SIMULATIONS: Suite[] = [
       commit(0.25, '--seeds 49..49 --first'),
       night(1, '--seeds 2000000001..2000000002 --first'),
       commit(0.5, '--seeds 1..2 --with bucket --first'),
+      commit(0.25, '--seeds 33..33 --with bucket --first'),
       commit(0.5, '--seeds 1..1 --with scaling'),
       // Healthy clusters with default settings.
       commit(0.5, '--seeds 3000000001..3000000003'),

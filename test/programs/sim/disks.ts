@@ -63,7 +63,7 @@ export class Disks {
     const broker = group.running.get(group.leader()!)!
     const { losses, tables } = broker.store
     const isEarly =
-      group.plan.reservedMs === null ? tables.trim.position > 0 : losses.of('early') !== null
+      group.plan.reservedMs === null ? tables.trim.index > 0 : losses.of('early') !== null
     if (isEarly && this.#small.length < MAJORITY_MIN)
       group.violation(`messages were deleted early, and ${this.#small.length} disks are too small`)
     const names = (await findings(broker)).map(({ condition }) => condition.name)

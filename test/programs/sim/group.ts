@@ -2,6 +2,7 @@ import { type Broker, LiveConfig, openBroker, openCoreBroker } from '../../../sr
 import type { BrokerOptions } from '../../../src/broker/open.ts'
 import { type Admin, ClientError } from '../../../src/client/index.ts'
 import { openRaft } from '../../../src/raft/index.ts'
+import type { OpenedStore } from '../../../src/store/openedStore.ts'
 import { createTieredStoreOpener } from '../../../src/tiered/index.ts'
 import type { SeededRandom } from '../../helpers/seededRandom.ts'
 import { Archive } from './archive.ts'
@@ -244,8 +245,15 @@ export class SimGroup {
         openNode: async (options, source, store) => {
           // Less than may be configured: what is applied is soon read from the disk, and its memory used again.
           const small = { ...options, tailCacheBytes: plan.segmentBytes / 8, ...plan.caches }
+          const firstPosition = firstPositionOf(plan)
+          // The store takes the log's start from its own trims, and tiered storage begins there.
+          const { tables } = store as OpenedStore
+          if (tables.trim.position < firstPosition) {
+            tables.trim = { ...tables.trim, position: firstPosition }
+            tables.notify('trimmed')
+          }
           const node = await openRaft(
-            { ...small, firstPosition: firstPositionOf(plan) },
+            { ...small, firstPosition },
             source,
             this.checker.watched(machine, store)
           )

@@ -16,7 +16,7 @@ import type { Faults } from './faults.ts'
 import type { SimGroup } from './group.ts'
 import type { History } from './history.ts'
 import type { Machine } from './machine.ts'
-import { TOPIC } from './plan.ts'
+import { firstPositionOf, TOPIC } from './plan.ts'
 import { POP_GROUP, POP_TOPIC } from './pops.ts'
 import type { Redundancy } from './redundancy.ts'
 import { RESEND_TOPIC, type Resends } from './resends.ts'
@@ -192,7 +192,7 @@ export class GroupChecks {
     )
     const { tables } = stores[0]!
     if (tables.trim.position > tables.keptFrom(0)) this.counts.set('history read', 1)
-    if (tables.keptFrom(0) > 0) this.counts.set('history expired', 1)
+    if (tables.keptFrom(0) > firstPositionOf(this.group.plan)) this.counts.set('history expired', 1)
   }
 
   /** A leader that reaches no name server hands over to a member that does. */
