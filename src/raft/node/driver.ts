@@ -153,8 +153,8 @@ export class Driver {
     })
     this.watch = new DiskWatch(options, log, {
       mayFreeSpace: () => this.#mayFreeSpace(),
-      awaitsState: () => core.lacksState && core.leaderCommit > core.lastIndex,
-      isBehind: () => core.leaderCommit > core.lastIndex,
+      awaitsState: () => core.lacksState && this.#isBehind(),
+      isBehind: () => this.#isBehind(),
       storageLatency: ms => this.deliver({ kind: 'storageLatency', ms }),
       diskPressure: (level, freePermille, trimTo) => {
         if (level === 'reject') this.flushProposals()
@@ -282,6 +282,14 @@ export class Driver {
     return (
       core.leaderCommit > core.lastIndex && (log.isFreeing || this.#machine.isTrimming?.() === true)
     )
+  }
+
+  #isBehind(): boolean {
+    const { leaderCommit, lastIndex, lacksState, commitIndex, leaderId } = this.core
+    if (leaderCommit > lastIndex || !lacksState) return leaderCommit > lastIndex
+    // Another leader may need this node for its first commit, before it can offer a state.
+    const [fetch] = this.snapshots.receiver.progress
+    return fetch?.peerId === leaderId && fetch.index <= commitIndex
   }
 
   #apply(entries: readonly Entry[]): void {

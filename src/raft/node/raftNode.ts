@@ -66,6 +66,7 @@ export class Node implements RaftNode {
   readonly #machine: StateMachine
   #phase: Phase = 'opened'
   #stopReason: string | null = null
+  #spaceBeforeStart: [space: DiskSpace, trimTo: number] | null = null
   readonly #transferWaiters: ((end: TransferEnd) => void)[] = []
   readonly #changes = new Map<number, (end: ChangeResult) => void>()
   #lastChangeId = 0
@@ -122,6 +123,8 @@ export class Node implements RaftNode {
     await this.#listen()
     this.#phase = 'running'
     this.#driver.start()
+    // The first appends may come before the watch's own reading, and would use the reserve (R-S4).
+    if (this.#spaceBeforeStart !== null) this.spaceSeen(...this.#spaceBeforeStart)
   }
 
   async #listen(): Promise<void> {
@@ -184,6 +187,7 @@ export class Node implements RaftNode {
   spaceSeen(space: DiskSpace, trimTo: number): void {
     this.#driver.handshakes.diskBytes = space.totalBytes
     if (this.#phase === 'running') this.#driver.watch.updateSpace(space, trimTo)
+    else this.#spaceBeforeStart = [space, trimTo]
   }
 
   get leaderUnfit(): boolean {

@@ -22,7 +22,7 @@ export interface WatchHost {
   mayFreeSpace(): boolean
   /** Whether this node is catching up without a state, and so trims nothing. */
   awaitsState(): boolean
-  /** Whether this node follows, and lacks committed entries. */
+  /** Whether this node follows, and lacks committed entries, or a state that is on its way. */
   isBehind(): boolean
   storageLatency(ms: number): void
   diskPressure(level: DiskLevel, freePermille: number, trimTo: number): void

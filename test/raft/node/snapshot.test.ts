@@ -3,7 +3,7 @@ import { open, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { directoryBytes } from '../../../src/platform/index.ts'
-import type { RaftLog } from '../../../src/raft/log/index.ts'
+import { COPY_NAME, type RaftLog } from '../../../src/raft/log/index.ts'
 import { thorough } from '../../helpers/needs.ts'
 import { Cluster, type ClusterOptions, type TestNode, TIMINGS, until } from './cluster.ts'
 
@@ -273,6 +273,44 @@ t.test('a follower that has lost its state needs no space for a second log', asy
   t.strictSame([away.discards, away.raft.status().trouble], [[], null])
   await propose(leader, texts, 1)
   await cluster.agreeOn(texts)
+})
+
+// Both were found by cluster seed 2050723995.
+t.test('a follower whose state is on its way leaves the reserve free (R-S4)', async t => {
+  const { cluster, texts, leader, away } = await threeOf(t)
+  await propose(leader, texts, 200)
+  await cluster.agreeOn(texts)
+  await trim(cluster.nodes)
+  await away.raft.stop()
+  const copying = gate()
+  await away.open({ appliedIndex: 0, diskRejectRatio: () => 0.9 })
+  away.platform.trouble = async (operation, path) =>
+    operation === 'write' ? copying.at(path, join(away.directory, COPY_NAME)) : null
+  const { lastIndex } = away.raft.status()
+  const log = away.raft.log as RaftLog
+  // Five entries fit before the reserve of 20 000 bytes.
+  const fullAt = log.endPosition + 25_000
+  away.platform.disk.space = async () => ({
+    totalBytes: 1_000_000,
+    freeBytes: fullAt - log.endPosition + log.queuedBytes
+  })
+  await away.raft.start()
+  await until(() => away.logged('Started copying') && !away.raft.hasDiskSpace, 'it fetches')
+  // One by one, so that it never lacks a committed entry while it accepts them.
+  for (let i = 0; i < 15; i++) await propose(leader, texts, 1)
+  t.ok(away.raft.status().lastIndex <= lastIndex + 6)
+  copying.open()
+  await until(() => away.installs === 1, 'it has a state again')
+})
+
+t.test('a follower uses the free space that its store has read before the start', async t => {
+  const { away } = await threeOf(t)
+  await away.raft.stop()
+  await away.open({ ...away.kept(), diskRejectRatio: () => 0.9 })
+  away.platform.disk.space = () => new Promise(() => {})
+  away.raft.spaceSeen({ totalBytes: 1_000_000, freeBytes: 25_000 }, 0)
+  await away.raft.start()
+  await until(() => !away.raft.hasDiskSpace, 'it knows without a reading of its own')
 })
 
 /** Flips a byte of an entry on a node's disk; 12 lies in its header. */
