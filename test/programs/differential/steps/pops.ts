@@ -69,6 +69,11 @@ function retriesLast({ header, messages }: View): void {
     if (header[key] !== undefined) header[key] = header[key].split(';').sort().join(';')
 }
 
+function hasSubscribedTag(filter: Filter, { properties }: View): boolean {
+  if (filter === ALL || filter.type !== 'TAG') return true
+  return filter.expression.split('||').some(tag => tag.trim() === properties.TAGS)
+}
+
 async function pop(environment: PopEnvironment, more: Fields = {}): Promise<number> {
   const { random, session, filter } = environment
   const { queueId } = environment.anyQueue()
@@ -90,6 +95,9 @@ async function pop(environment: PopEnvironment, more: Fields = {}): Promise<numb
   await environment.dispatched()
   const popped = await session.call('POP_MESSAGE', fields, { select: retriesLast })
   for (const [at, message] of popped.theirs.messages.entries()) {
+    // Clients discard a message that has only the hash code of a subscribed tag. If it timed out,
+    // RocketMQ would repeat it, and LedgerMQ make it a dead letter, as no member selects it.
+    if (!environment.isOrdered && !hasSubscribedTag(filter, message)) continue
     const { consumerGroup, topic } = environment.names
     environment.inFlight.push({
       topic: 'POP_CK' in message.properties ? popRetryTopic(topic, consumerGroup, false) : topic,
