@@ -285,9 +285,10 @@ export class Driver {
   }
 
   #isBehind(): boolean {
-    const { leaderCommit, lastIndex, lacksState, commitIndex, leaderId } = this.core
+    const { leaderCommit, lastIndex, lacksState, commitIndex, leaderId, term } = this.core
     if (leaderCommit > lastIndex || !lacksState) return leaderCommit > lastIndex
-    // Another leader may need this node for its first commit, before it can offer a state.
+    // A new leader may need this node for its first commit, before it can offer a state.
+    if (this.core.lastTerm !== term) return false
     const [fetch] = this.snapshots.receiver.progress
     return fetch?.peerId === leaderId && fetch.index <= commitIndex
   }
