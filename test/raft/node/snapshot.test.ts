@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { directoryBytes } from '../../../src/platform/index.ts'
 import { COPY_NAME, type RaftLog } from '../../../src/raft/log/index.ts'
+import { reserveBytesOf } from '../../../src/raft/node/watch.ts'
 import { thorough } from '../../helpers/needs.ts'
 import { Cluster, type ClusterOptions, type TestNode, TIMINGS, until } from './cluster.ts'
 
@@ -275,9 +276,11 @@ t.test('a follower that has lost its state needs no space for a second log', asy
   await cluster.agreeOn(texts)
 })
 
-// Both were found by cluster seed 2050723995.
-t.test('a follower whose state is on its way leaves the reserve free (R-S4)', async t => {
-  const { cluster, texts, leader, away } = await threeOf(t)
+/** Restarts a follower without its state. It fetches one, and installs it after `open()`. */
+async function fetchingNearReserve(
+  { cluster, texts, leader, away }: Three,
+  spareBytes: number
+): Promise<{ open(): void }> {
   await propose(leader, texts, 200)
   await cluster.agreeOn(texts)
   await trim(cluster.nodes)
@@ -286,16 +289,25 @@ t.test('a follower whose state is on its way leaves the reserve free (R-S4)', as
   await away.open({ appliedIndex: 0, diskRejectRatio: () => 0.9 })
   away.platform.trouble = async (operation, path) =>
     operation === 'write' ? copying.at(path, join(away.directory, COPY_NAME)) : null
-  const { lastIndex } = away.raft.status()
   const log = away.raft.log as RaftLog
-  // Five entries fit before the reserve of 20 000 bytes.
-  const fullAt = log.endPosition + 25_000
+  const totalBytes = 1_000_000
+  const fullAt = log.endPosition + spareBytes + reserveBytesOf(totalBytes)
   away.platform.disk.space = async () => ({
-    totalBytes: 1_000_000,
+    totalBytes,
     freeBytes: fullAt - log.endPosition + log.queuedBytes
   })
   await away.raft.start()
   await until(() => away.logged('Started copying') && !away.raft.hasDiskSpace, 'it fetches')
+  return copying
+}
+
+// This and the next were found by cluster seed 2050723995.
+t.test('a follower whose state is on its way leaves the reserve free (R-S4)', async t => {
+  const three = await threeOf(t)
+  const { texts, leader, away } = three
+  // Five entries fit before the reserve.
+  const copying = await fetchingNearReserve(three, 5000)
+  const { lastIndex } = away.raft.status()
   // One by one, so that it never lacks a committed entry while it accepts them.
   for (let i = 0; i < 15; i++) await propose(leader, texts, 1)
   t.ok(away.raft.status().lastIndex <= lastIndex + 6)
@@ -311,6 +323,22 @@ t.test('a follower uses the free space that its store has read before the start'
   away.raft.spaceSeen({ totalBytes: 1_000_000, freeBytes: 25_000 }, 0)
   await away.raft.start()
   await until(() => !away.raft.hasDiskSpace, 'it knows without a reading of its own')
+})
+
+t.test('a follower at its reserve accepts the entries of a re-elected leader', async t => {
+  const three = await threeOf(t)
+  const { leader, away, other } = three
+  const copying = await fetchingNearReserve(three, 1)
+  await other.kill()
+  // The follower lacks this entry, so it knows the new term's leader before any entries arrive.
+  const { lastIndex } = leader.raft.status()
+  leader.propose('beyond the reserve', 900)
+  await until(() => leader.raft.durableIndex > lastIndex, 'the leader has written it')
+  await leader.kill()
+  await leader.start()
+  await until(() => leader.raft.ready, 'the leader has committed in its new term')
+  t.equal(away.installs, 0, 'without waiting for the state')
+  copying.open()
 })
 
 /** Flips a byte of an entry on a node's disk; 12 lies in its header. */
