@@ -38,12 +38,16 @@ export function retainedForkOffset(store: Store, { topic, queueId }: QueueRef): 
   const { current } = tables.epochs
   if (current === null) return null
   const min = queues.minOffset(topic, queueId)
+  const max = queues.maxOffset(topic, queueId)
+  const isUntrimmed = queues.isUntrimmed(topic, queueId)
+  // The successor of a deleted topic begins within an epoch, and so has no gap for it (R-F10).
+  if (isUntrimmed && min < max && tables.epochs.startOf(min) > 0) return min
   for (const [, to] of tables.gaps.of(topic, queueId).list)
     if (to >= min && tables.epochs.startOf(to) > 0) return to
   const first = queues.epochStart(topic, queueId)
   const isRetained =
     first === current.firstOffset ||
-    queues.isUntrimmed(topic, queueId) ||
+    isUntrimmed ||
     storeClock.wallMs() - current.timeMs < FORK_MIN_MS
-  return isRetained && first < queues.maxOffset(topic, queueId) ? first : null
+  return isRetained && first < max ? first : null
 }
