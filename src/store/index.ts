@@ -24,7 +24,7 @@ export {
   type KeyValueStore,
   StateOpenError
 } from './database/keyValueStore.ts'
-export { EPOCH_OFFSET_MAX, nextEpoch } from './epochs/epochs.ts'
+export { EPOCH_OFFSET_MAX, type Epoch, nextEpoch } from './epochs/epochs.ts'
 export { hasTombstoneMark, type LastRef } from './features/compaction/compactedTable.ts'
 export { deletedKey } from './features/compaction/lastMessages.ts'
 export {

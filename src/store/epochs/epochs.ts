@@ -88,9 +88,14 @@ export class EpochTable {
     return this.#dense.has(firstOffset, topic, queueId) ? 0 : firstOffset
   }
 
-  /** Returns the first offset of the epoch that the offset belongs to; 0 before the first fork. */
+  /** Returns the epoch that the offset belongs to; undefined before the first fork. */
+  of(offset: number): Epoch | undefined {
+    return this.#epochs.findLast(({ firstOffset }) => firstOffset <= offset)
+  }
+
+  /** Returns the first offset of that epoch, or 0. */
   startOf(offset: number): number {
-    return this.#epochs.findLast(({ firstOffset }) => firstOffset <= offset)?.firstOffset ?? 0
+    return this.of(offset)?.firstOffset ?? 0
   }
 }
 

@@ -246,21 +246,22 @@ t.test('a group without an offset gets the messages that are committed with the 
 })
 
 // Found by forks seed 2073217366.
-t.test('a group without an offset gets all of a topic recreated between two forks', async t => {
-  const site = await restored(t)
-  await site.broker.store.execute({ type: 'deleteTopic', topic: 'T' })
-  await site.topic('T')
-  await site.send('T', ['between'])
-  await site.restore(await site.backUp())
-  const readAsNewGroup = async (): Promise<string[]> => {
-    const fields = { setZeroIfNotFound: false, followsFork: true }
-    const { extFields } = await site.queue().call(RequestCode.QUERY_CONSUMER_OFFSET, fields)
-    return await seekAndRead(site.queue('Reader'), Number(extFields!['offset']))
-  }
-  t.strictSame(await readAsNewGroup(), ['between'], 'before the next message')
-  await site.send('T', NEW)
-  t.strictSame(await readAsNewGroup(), ['between', ...NEW])
-})
+for (const policy of ['DELETE', 'COMPACTION'])
+  t.test(`a new group gets a topic that was recreated between two forks: ${policy}`, async t => {
+    const site = await restored(t)
+    await site.broker.store.execute({ type: 'deleteTopic', topic: 'T' })
+    await site.topic('T', `+cleanup.policy=${policy}`)
+    await site.send('T', ['between'])
+    await site.restore(await site.backUp())
+    const readAsNewGroup = async (): Promise<string[]> => {
+      const fields = { setZeroIfNotFound: false, followsFork: true }
+      const { extFields } = await site.queue().call(RequestCode.QUERY_CONSUMER_OFFSET, fields)
+      return await seekAndRead(site.queue('Reader'), Number(extFields!['offset']))
+    }
+    t.strictSame(await readAsNewGroup(), ['between'], 'before the next message')
+    await site.send('T', ['after'])
+    t.strictSame(await readAsNewGroup(), ['between', 'after'])
+  })
 
 t.test('a counting reader from another branch reads the queue again', async t => {
   const { site, copy } = await withTail(t)

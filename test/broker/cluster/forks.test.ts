@@ -308,6 +308,25 @@ t.test('such a group may be away for as long as the fork is retained', async t =
   )
 })
 
+t.test('a fork counts for seven days, also if another follows it', async t => {
+  const site = await Forking.start(t)
+  await site.topic('T')
+  await site.restore(await site.backUp())
+  await site.send('T', OLD)
+  const trimmedTo = site.broker.store.queues.epochStart('T', 0) + 1
+  await site.restore(await site.backUp())
+  await site.send('T', NEW)
+  const start = async (): Promise<number> => {
+    site.broker.store.queues.minOffset = () => trimmedTo
+    const fields = { setZeroIfNotFound: false, followsFork: true }
+    const { extFields } = await site.queue().call(RequestCode.QUERY_CONSUMER_OFFSET, fields)
+    return Number(extFields!['offset'])
+  }
+  t.equal(await start(), trimmedTo)
+  await site.pause(8)
+  t.equal(await start(), site.broker.store.queues.epochStart('T', 0), 'then the second one does')
+})
+
 for (const [kind, attributes, order] of [
   ['POP', '', false],
   ['ordered POP', '', true],

@@ -1,5 +1,5 @@
 /** The facts about forks for the broker's other folders, which know neither gaps nor epochs. */
-import type { QueueRef, Store } from '../../../store/index.ts'
+import type { Epoch, QueueRef, Store } from '../../../store/index.ts'
 
 /** Time for which a fork counts even if retention has deleted the messages after it, ms. */
 const FORK_MIN_MS = 7 * 86_400_000
@@ -35,19 +35,20 @@ export function unitsBefore({ tables }: Store, name: string, offset: number): nu
  */
 export function retainedForkOffset(store: Store, { topic, queueId }: QueueRef): number | null {
   const { queues, tables, storeClock } = store
-  const { current } = tables.epochs
-  if (current === null) return null
+  const { epochs, gaps, topicEpochs } = tables
+  if (epochs.current === null) return null
   const min = queues.minOffset(topic, queueId)
   const max = queues.maxOffset(topic, queueId)
-  const isUntrimmed = queues.isUntrimmed(topic, queueId)
-  // The successor of a deleted topic begins within an epoch, and so has no gap for it (R-F10).
-  if (isUntrimmed && min < max && tables.epochs.startOf(min) > 0) return min
-  for (const [, to] of tables.gaps.of(topic, queueId).list)
-    if (to >= min && tables.epochs.startOf(to) > 0) return to
+  const isRetained = (epoch: Epoch | undefined): boolean =>
+    epoch !== undefined &&
+    (queues.isUntrimmed(topic, queueId) || storeClock.wallMs() - epoch.timeMs < FORK_MIN_MS)
+  // No gap marks the epoch in which a deleted topic's successor began (R-F10). A compacted one
+  // keeps 0 as its minimum.
+  const oldest = Math.max(min, ...topicEpochs.firstOffsets(topic))
+  if (min < max && isRetained(epochs.of(oldest))) return min
+  for (const [, to] of gaps.of(topic, queueId).list)
+    if (to >= min && epochs.startOf(to) > 0) return to
   const first = queues.epochStart(topic, queueId)
-  const isRetained =
-    first === current.firstOffset ||
-    isUntrimmed ||
-    storeClock.wallMs() - current.timeMs < FORK_MIN_MS
-  return isRetained && first < max ? first : null
+  const hasFork = first === epochs.current.firstOffset || isRetained(epochs.current)
+  return hasFork && first < max ? first : null
 }
