@@ -220,6 +220,12 @@ const REMOTING_ROWS: readonly Row[] = [
         loses:
           'nothing, but is shown the retry count 0: it would drop a message beyond its unreported limit',
         remedy: "the group's `retryMaxTimes`"
+      },
+      {
+        use: 'with a backlog on few cores',
+        loses:
+          'nothing, but retries messages that its listener never got: beyond 2 running and 8 waiting calls per core, a call counts as failed',
+        remedy: '`consume_thread_min`, with a sum of at most 8 per core for all consumers'
       }
     ]
   }

@@ -17,6 +17,9 @@ use rocketmq_runtime::{RuntimeConfig, RuntimeOwner};
 
 const REFUSED_EVERY: u64 = 5;
 const REFUSAL: Duration = Duration::from_secs(1);
+/// The consumers of a runtime share 2 running and 8 waiting listener calls per core. Version 1.0.0 sends
+/// further messages back as failed, so with the default of 20 a backlog waits for minutes of retry delays.
+const CONSUME_THREADS: u32 = 2;
 
 struct Application {
     kind: String,
@@ -93,6 +96,7 @@ impl Application {
             .consumer_group(self.topic.clone())
             .name_server_addr(setting("NAMESRV_ADDR"))
             .rpc_hook(Some(account()))
+            .consume_thread_min(CONSUME_THREADS)
             .build();
         consumer.subscribe(self.topic.clone(), setting("FILTER")).await?;
         let this = self.clone();
