@@ -155,6 +155,11 @@ const REMOTING_ROWS: readonly Row[] = [
         use: 'with `ACTION_RETRY`',
         loses: 'a message for which its handler returns that a second time',
         remedy: 'throw an error instead'
+      },
+      {
+        use: 'rewound while it runs',
+        loses: "a queue's first rewound messages, as many as its handler has from that queue",
+        remedy: 'stop it, or disable its group with `updateSubGroup -s false`, before the rewind'
       }
     ]
   },

@@ -45,6 +45,8 @@ export interface Client {
   readonly missesResets?: true
   /** Whether it has no TLS. It ignores the end of its tunnel, so a kill costs it its open pulls. */
   readonly needsTunnel?: true
+  /** Whether its handler must be idle in a rewind: findings/ali-ons-3-rewind-skips-first.sh. */
+  readonly pausesForRewind?: true
   /** Whether it takes part only in the faults with `restartsClients`. */
   readonly isLessCommon?: true
   install?(): Promise<unknown>
@@ -160,6 +162,7 @@ export const CLIENTS: readonly Client[] = [
     title: `ali-ons ${ONS_VERSION}`,
     kinds: ['concurrent'],
     needsTunnel: true,
+    pausesForRewind: true,
     isLessCommon: true,
     install: () =>
       run('npm', ['install', '--prefix', ONS_FOLDER, '--no-audit', `ali-ons@${ONS_VERSION}`]),

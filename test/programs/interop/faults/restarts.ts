@@ -48,10 +48,13 @@ export async function skipAndRewind(cluster: Cluster, applications: Applications
   await applications.untilFlowing()
   check('skips', ({ tally }) => skipped.get(tally)!.every(one => tally.backlog.includes(one)))
 
+  const paused = all.filter(({ client }) => client.pausesForRewind)
+  await buildBacklog(cluster, applications, paused)
   const owed = new Map(all.map(({ tally }) => [tally, tally.requireAgain()]))
   const hasAll = ({ tally }: Application): boolean =>
     !tally.backlog.some(one => owed.get(tally)!.includes(one))
   await reset(FIRST_TIME)
+  await updateGroups(cluster, paused, { consumeEnable: true })
   await applications.waitFor(hasAll)
   check('is rewound while it runs', hasAll)
 
@@ -76,10 +79,18 @@ export async function replaceGroup(cluster: Cluster, applications: Applications)
   await repeat(cluster, `removeBrokerGroup -b ${FIRST_GROUP}`)
 }
 
-/** Disables consumption, and resolves when each application has a backlog. */
-async function buildBacklog(cluster: Cluster, applications: Applications): Promise<void> {
-  await updateGroups(cluster, applications.all, { consumeEnable: false })
-  const open = await applications.waitFor(({ tally }) => tally.backlog.length >= BACKLOG_MESSAGES)
+/** Disables consumption, and resolves when each of these applications has a new backlog. */
+async function buildBacklog(
+  cluster: Cluster,
+  applications: Applications,
+  chosen = applications.all
+): Promise<void> {
+  const before = new Map(chosen.map(({ tally }) => [tally, new Set(tally.backlog)]))
+  await updateGroups(cluster, chosen, { consumeEnable: false })
+  const open = await applications.waitFor(({ tally }) => {
+    const old = before.get(tally)
+    return !old || tally.backlog.filter(one => !old.has(one)).length >= BACKLOG_MESSAGES
+  })
   assert.deepEqual(open, [], 'applications without a backlog')
 }
 
