@@ -150,32 +150,7 @@ export class Stores {
     const light = Array.from(first.tables.light.all(), ({ name }) => name)
     for (const topic of [...first.queues.topics(), ...light]) {
       for (const queueId of light.includes(topic) ? [0] : first.queues.queueIds(topic)) {
-        // One that got a snapshot begins where its log does.
-        // A compacted queue reports 0, also if its first units are trimmed.
-        const starts = stores.flatMap(({ queues }) => [
-          queues.minOffset(topic, queueId),
-          (queues as unknown as QueuePositions).find(topic, queueId)?.minOffset ?? 0
-        ])
-        const from = Math.max(...starts)
-        const lists = await Promise.all(
-          stores.map(async store => {
-            const count = first.queues.count(topic, queueId, from)
-            const all: unknown[] = []
-            while (all.length < count) {
-              const units = await this.#undamaged(() =>
-                store.lookups.units(
-                  topic,
-                  queueId,
-                  store.queues.advance(topic, queueId, from, all.length),
-                  count - all.length
-                )
-              )
-              if (units.length === 0) break
-              all.push(...units)
-            }
-            return all.map(unit => JSON.stringify(unit))
-          })
-        )
+        const lists = await this.#commonUnits(stores, topic, queueId)
         for (const [member, list] of lists.entries()) {
           const at = list.findIndex((unit, i) => unit !== lists[0]![i])
           if (at < 0 && list.length === lists[0]!.length) continue
@@ -185,6 +160,37 @@ export class Stores {
         }
       }
     }
+  }
+
+  /** Resolves to each store's units from the first offset that all have. */
+  async #commonUnits(stores: Store[], topic: string, queueId: number): Promise<string[][]> {
+    // One that got a snapshot begins where its log does.
+    // A compacted queue reports 0, also if its first units are trimmed.
+    const start = (): number =>
+      Math.max(
+        ...stores.flatMap(({ queues }) => [
+          queues.minOffset(topic, queueId),
+          (queues as unknown as QueuePositions).find(topic, queueId)?.minOffset ?? 0
+        ])
+      )
+    const from = start()
+    const count = stores[0]!.queues.count(topic, queueId, from)
+    const lists = await Promise.all(
+      stores.map(async ({ lookups, queues }) => {
+        const all: unknown[] = []
+        while (all.length < count) {
+          const units = await this.#undamaged(() => {
+            const offset = queues.advance(topic, queueId, from, all.length)
+            return lookups.units(topic, queueId, offset, count - all.length)
+          })
+          if (units.length === 0) break
+          all.push(...units)
+        }
+        return all.map(unit => JSON.stringify(unit))
+      })
+    )
+    // Retention may have deleted units during the reads (bucket seed 2041518735).
+    return start() === from ? lists : await this.#commonUnits(stores, topic, queueId)
   }
 
   /** Repeats the read while data on a member's disk is damaged: the member repairs it. */
