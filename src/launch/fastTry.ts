@@ -32,7 +32,7 @@ Runs a name server and three brokers on this machine. Default: start, for all of
 
 "start proxy" also runs the proxy for gRPC clients (RocketMQ 5), "start mqtt" and "start amqp" the
 gateways for MQTT and JMS clients, "start dashboard" the web console.
-"start s3" runs SeaweedFS, uses it as tiered storage, and reads a message from there.
+"start s3" starts a new cluster with SeaweedFS as tiered storage, and reads a message from there.
 n3 and n4 are spare brokers: "start n3" starts one and prints the command that adds it to the group.
 After that, all of them belong to the cluster like the others.
 

@@ -74,6 +74,15 @@ t.test('the life of a cluster', async t => {
     t.match(text, `State and logs: ${state}`)
   })
 
+  t.test('start s3 rejects a cluster with large segments, and leaves it running', async t => {
+    const before = pidOf('n0')
+    const { status, stderr } = await fastTry(t, OFFSET, 'start', 's3')
+    t.equal(status, 1)
+    t.match(stderr, /needs a new cluster.*Run "clean" first/)
+    t.equal(pidOf('n0'), before)
+    t.notOk(existsSync(`${state}/s3`), 'later starts do not use tiered storage')
+  })
+
   t.test('start again finds everything running', thorough(), async t => {
     const before = ['namesrv', 'n0', 'n1', 'n2'].map(pidOf)
     const text = await verb('start')

@@ -119,13 +119,16 @@ async function startAll(session: FastTrySession): Promise<void> {
   await printHints(session)
 }
 
-/** Starts the object store, and brokers that use it. Those that run without it are restarted. */
+/** Starts the object store, and brokers that use it. Throws if a broker has run without it. */
 async function startTieredStorage(session: FastTrySession): Promise<void> {
-  const { layout, platform, processes, print } = session
+  const { layout, platform, print } = session
   if (layout.conf !== RAFT_CONF)
     throw new Error(`Tiered storage is preconfigured for conf/${RAFT_CONF} only.`)
   const wasOn = await platform.disk.exists(layout.objectStoreMember.config.file)
-  if (!wasOn && (await processes.pid(layout.namesrv)) !== null) await stopAll(session)
+  if (!wasOn && (await platform.disk.exists(layout.brokers[0]!.config.file)))
+    throw new Error(
+      '"start s3" needs a new cluster, because a log keeps the size of its segments. Run "clean" first, which removes all data.'
+    )
   await rememberConf(session)
   await startMember(session, layout.objectStoreMember)
   for (const member of await activeMembers(session))
@@ -237,8 +240,9 @@ async function killProcess(session: FastTrySession, member: Member): Promise<voi
     return
   }
   process.kill(pid, 'SIGKILL')
-  print(`${member.name} was killed (process ${pid}). Its supervisor restarts it, and relays its`)
-  print('clients to another broker until then.')
+  const supervisor = `Its supervisor (process ${await processes.pid(member)})`
+  print(`${member.name} was killed (process ${pid}). ${supervisor} restarts it,`)
+  print('and relays its clients to another broker until then.')
 }
 
 async function killAll(session: FastTrySession): Promise<void> {
@@ -316,7 +320,7 @@ async function printHints(session: FastTrySession): Promise<void> {
   print(`  ${self} start amqp       for JMS and AMQP 1.0 clients, on port ${amqp.port}`)
   print(`  ${self} start dashboard  web console at http://127.0.0.1:${dashboard.port}`)
   if (layout.conf === RAFT_CONF)
-    print(`  ${self} start s3         old messages go to an S3 bucket (fetches SeaweedFS)`)
+    print(`  ${self} start s3         after "clean": old messages go to S3 (fetches SeaweedFS)`)
   print(
     `  NAMESRV_ADDR=${layout.namesrvAddress} bin/tools.sh org.apache.rocketmq.example.quickstart.Producer`
   )

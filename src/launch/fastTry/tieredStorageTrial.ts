@@ -35,9 +35,7 @@ export async function readFromBucket(session: FastTrySession, leader: Member): P
     const endMs = clock.monotonicMs() + LIMIT_MS
     while ((await logOffset('Min')) < position) {
       if (clock.monotonicMs() > endMs)
-        throw new Error(
-          `It is still on the disks: see the logs in ${layout.stateDirectory}/logs. A cluster that was started without tiered storage keeps its large segments: run "clean" first.`
-        )
+        throw new Error(`It is still on the disks: see the logs in ${layout.stateDirectory}/logs.`)
       await pause(clock, POLL_MS)
     }
     const { messages } = await admin.messages.pull(first.queue, first.queueOffset, {
