@@ -9,6 +9,7 @@ set -eu
 # shellcheck source=bin/help.sh
 . "$(dirname "$0")/../bin/help.sh" && help_or_version "$@"
 cd "$(dirname "$0")/.."
+[ -d test ] || { echo "A release has no tests: run them in a clone of the repository." >&2 && exit 2; }
 
 case "${1:-}" in
   --all | --fast) ;;

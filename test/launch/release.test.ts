@@ -28,6 +28,10 @@ t.test('the release archive serves after unpacking, with Node.js and a shell onl
   t.after(() => rmSync(parent, { recursive: true }))
   const folder = join(parent, 'unpacked')
   execFileSync(join(root, 'scripts/release/archive.sh'), [folder])
+  t.match(spawnSync(join(folder, 'scripts/test.sh'), { encoding: 'utf8' }), {
+    status: 2,
+    stderr: /^A release has no tests: run them in a clone/
+  })
   t.test('its install script makes units that name installed files', t => {
     const DESTDIR = join(parent, 'installed')
     const program = join(DESTDIR, 'opt/ledgermq')
