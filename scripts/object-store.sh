@@ -96,4 +96,4 @@ exec "$path" server "$@" -dir=. -ip=127.0.0.1 -ip.bind=127.0.0.1 -s3 -s3.config=
   -master.port=$((port + 1)) -volume.port=$((port + 2)) -filer.port=$((port + 3)) \
   -s3.port.grpc=$((port + 4)) -master.port.grpc=$((port + 5)) \
   -volume.port.grpc=$((port + 6)) -filer.port.grpc=$((port + 7)) \
-  -master.volumeSizeLimitMB=1024 -volume.max=100 -volume.preStopSeconds=0 -master.telemetry=false
+  -master.volumeSizeLimitMB=1024 -volume.max=100 -master.telemetry=false
