@@ -76,7 +76,10 @@ t.test('the life of a cluster', async t => {
 
   t.test('start s3 rejects a cluster with large segments, and leaves it running', async t => {
     const before = pidOf('n0')
-    const { status, stderr } = await fastTry(t, OFFSET, 'start', 's3')
+    // The script would install SeaweedFS first.
+    const argv = ['fastTry', 'start', 's3']
+    const env = { PORT_OFFSET: String(OFFSET) }
+    const { status, stderr } = await runProgram(t, `${root}/bin/runserver.sh`, argv, { env })
     t.equal(status, 1)
     t.match(stderr, /needs a new cluster.*Run "clean" first/)
     t.equal(pidOf('n0'), before)
