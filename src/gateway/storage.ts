@@ -18,7 +18,7 @@ import {
 } from '../protocol/index.ts'
 import { ROUTE_TOPIC } from './brokerGroups.ts'
 import { PlannedChanges } from './plannedChanges.ts'
-import { FOREIGN, GONE, type StoreRejection, TOO_LARGE } from './rejections.ts'
+import { FOREIGN, GONE, oversizeRejection, type StoreRejection, TOO_LARGE } from './rejections.ts'
 
 /** Bytes of messages and changes in one request, unless a single one is larger. */
 const REQUEST_BYTES = 1024 * 1024
@@ -76,6 +76,8 @@ interface PendingSend {
   readonly identity: DedupMode
 }
 
+type Rejections = Map<GatewayMessage | undefined, StoreRejection>
+
 /** Messages and acknowledgements that are stored atomically. */
 export interface AtomicBatch {
   readonly messages: readonly GatewayMessage[]
@@ -119,6 +121,8 @@ export class GatewayStorage {
   #reading: PendingRead[] = []
   readonly #pageReads = new FairSemaphore(PAGE_READS_MAX)
   #sequence = 0
+  /** Maximum number of sends in the next request. */
+  #partMax = REQUEST_MESSAGES_MAX
   /**
    * Number of sends that were queued while a request timed out. Their clients may have retried them
    * through another gateway, so the broker checks for duplicates.
@@ -345,6 +349,10 @@ export class GatewayStorage {
   }
 
   async #transact({ messages, acks, resolve }: Transaction): Promise<void> {
+    for (const message of messages) {
+      const rejection = oversizeRejection(message)
+      if (rejection !== null) return resolve(rejection)
+    }
     this.#sequence += 1
     const head = { gateway: this.#gateway, sequence: this.#sequence, acks, isTransaction: true }
     const body = encodeGatewayStore(GatewayHead.of({ ...head, acks: [...acks] }), messages)
@@ -355,32 +363,42 @@ export class GatewayStorage {
     resolve(reason === undefined ? null : { code, reason })
   }
 
-  async #sendPart(part: readonly PendingSend[]): Promise<void> {
-    const messages: GatewayMessage[] = []
-    const changes: GatewayChange[] = []
-    const repeated: number[] = []
-    const identified: number[] = []
-    for (const { message, changes: own, identity } of part) {
-      const at = message === null ? undefined : messages.push(message) - 1
-      if (at !== undefined && identity !== null) identified.push(at)
-      if (at !== undefined && identity === 'repeated') repeated.push(at)
-      for (const change of own) changes.push({ ...change, message: at })
-    }
+  /**
+   * Stores a part in one request. Resolves to the rejections of its messages, or to null if the
+   * request was rejected as a whole and it is unknown which message is at fault.
+   */
+  async #storePart(part: readonly PendingSend[]): Promise<Rejections | null> {
+    const rejections: Rejections = new Map()
+    const { messages, changes, repeated, identified } = contentsOf(part, rejections)
     this.#sequence += 1
     const wasLate = this.#possibleDuplicates > 0
     this.#possibleDuplicates = Math.max(0, this.#possibleDuplicates - part.length)
+    if (messages.length === 0 && changes.length === 0) return rejections
     const head = GatewayHead.of({ gateway: this.#gateway, sequence: this.#sequence, changes })
-    const isEmpty = messages.length === 0 && changes.length === 0
     const encode = (isLate: boolean): Buffer =>
       encodeGatewayStore({ ...head, repeated: isLate ? identified : repeated }, messages)
     const body = encode(wasLate)
-    const { refused } = isEmpty
-      ? GatewayStored.of()
-      : body.length > BODY_BYTES_MAX
-        ? { refused: messages.map((_, at) => ({ at, ...TOO_LARGE })) }
+    const { refused, rolledBack } =
+      body.length > BODY_BYTES_MAX
+        ? rejectedWhole(TOO_LARGE, messages.length)
         : await this.#store(isLate => (isLate ? encode(true) : body), messages.length)
+    if (rolledBack !== undefined && refused[0]?.code === TOO_LARGE.code && part.length > 1)
+      return null
+    for (const rejection of refused) rejections.set(messages[rejection.at], rejection)
+    return rejections
+  }
+
+  /** Stores a part, and tells its waiters in their order: MQTT requires that of its PUBACKs. */
+  async #sendPart(part: readonly PendingSend[]): Promise<void> {
+    const rejections = await this.#storePart(part)
+    // Halving the request isolates the message at fault, so that the others are stored.
+    this.#partMax = rejections === null ? Math.ceil(part.length / 2) : REQUEST_MESSAGES_MAX
+    if (rejections === null) {
+      this.#sending.unshift(...part)
+      this.#possibleDuplicates += part.length
+      return
+    }
     const moved: PendingSend[] = []
-    const rejections = new Map(refused.map(rejection => [messages[rejection.at], rejection]))
     for (const sending of part) {
       const { message, waiter } = sending
       const rejection = message === null ? undefined : rejections.get(message)
@@ -445,9 +463,7 @@ export class GatewayStorage {
       bytes += sizeOf(sending)
       changes += sending.changes.length
       const isFull =
-        bytes > REQUEST_BYTES ||
-        changes > GATEWAY_CHANGES_MAX ||
-        part.length >= REQUEST_MESSAGES_MAX
+        bytes > REQUEST_BYTES || changes > GATEWAY_CHANGES_MAX || part.length >= this.#partMax
       if (isFull && part.length > 0) break
       part.push(sending)
     }
@@ -465,8 +481,8 @@ export class GatewayStorage {
       // Only a single change can be that large.
       const { conflicts, refused, left, overQuota, logEpoch } =
         body.length > BODY_BYTES_MAX
-          ? GatewayStored.of({ refused: [{ at: 0, ...TOO_LARGE }] })
-          : await this.#store(isLate => (isLate ? encode() : body), 0)
+          ? rejectedWhole(TOO_LARGE, 1)
+          : await this.#store(isLate => (isLate ? encode() : body), 0, changes.length)
       this.#changing.unshift(...part.splice(part.length - left))
       this.logEpoch ??= logEpoch
       if (logEpoch !== undefined && logEpoch !== this.logEpoch) this.#fence(logEpoch)
@@ -498,13 +514,18 @@ export class GatewayStorage {
     return this.#changing.splice(0, end < 0 ? this.#changing.length : end)
   }
 
-  async #store(bodyOf: (isLate: boolean) => Buffer, messages: number): Promise<GatewayStored> {
+  /** `changes` is the number of changes in a request without messages. */
+  async #store(
+    bodyOf: (isLate: boolean) => Buffer,
+    messages: number,
+    changes = 0
+  ): Promise<GatewayStored> {
     const response = await this.#request(RequestCode.GATEWAY_STORE, bodyOf)
     if (response !== null && 'reason' in response)
-      return GatewayStored.of({
-        refused: Array.from({ length: messages }, (_, at) => ({ at, ...response })),
-        rolledBack: response.reason
-      })
+      return rejectedWhole(
+        response,
+        response.code === TOO_LARGE.code ? messages + changes : messages
+      )
     const stored = readBody(GatewayStored, response, this.brokerName)
     this.freeLength = stored.free
     for (const { account, topic, ms } of stored.slowed) this.onSlowed(account, topic, ms)
@@ -537,6 +558,9 @@ export class GatewayStorage {
           this.#isForeign = true
           return FOREIGN
         }
+        // The broker cannot read the request. Repeating it would block all later ones forever.
+        if (responseCode === ResponseCode.MESSAGE_ILLEGAL && code === RequestCode.GATEWAY_STORE)
+          return { code: responseCode, reason: reasonOf(error) }
         this.#failed(error)
         await pause(platform.clock, RETRY_MS)
         await routes.refresh(ROUTE_TOPIC).catch(() => null)
@@ -560,6 +584,40 @@ export class GatewayStorage {
     const fields = { brokerName: this.brokerName, reason: reasonOf(error) }
     logger.warn('LMQ6111: Storing on a broker group fails, retrying', fields)
   }
+}
+
+/** What a request carries. `repeated` and `identified` are indexes of messages; see `DedupMode`. */
+interface Contents {
+  readonly messages: GatewayMessage[]
+  readonly changes: GatewayChange[]
+  readonly repeated: number[]
+  readonly identified: number[]
+}
+
+/** Collects a part for a request. An oversize message goes to `rejections`, without its changes. */
+function contentsOf(part: readonly PendingSend[], rejections: Rejections): Contents {
+  const contents: Contents = { messages: [], changes: [], repeated: [], identified: [] }
+  for (const { message, changes, identity } of part) {
+    let at: number | undefined
+    if (message !== null) {
+      const rejection = oversizeRejection(message)
+      if (rejection !== null) {
+        rejections.set(message, rejection)
+        continue
+      }
+      at = contents.messages.push(message) - 1
+      if (identity !== null) contents.identified.push(at)
+      if (identity === 'repeated') contents.repeated.push(at)
+    }
+    for (const change of changes) contents.changes.push({ ...change, message: at })
+  }
+  return contents
+}
+
+/** Returns the result of a request of which none of the `count` messages or changes is stored. */
+function rejectedWhole(rejection: StoreRejection, count: number): GatewayStored {
+  const refused = Array.from({ length: count }, (_, at) => ({ at, ...rejection }))
+  return GatewayStored.of({ refused, rolledBack: rejection.reason })
 }
 
 function sizeOf(sending: PendingSend | Transaction): number {

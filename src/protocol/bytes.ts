@@ -33,9 +33,27 @@ export function getInt64(bytes: Uint8Array, at: number): number {
   return high * TWO_32 + getUint32(bytes, at + 4)
 }
 
+/** Writes the low 16 bits. A length or a count needs `putUint16`, which does not wrap. */
 export function putInt16(bytes: Uint8Array, at: number, value: number): void {
   bytes[at] = value >> 8
   bytes[at + 1] = value
+}
+
+/** Writes a length or a count. Throws a RangeError unless it is an integer from 0 to 255. */
+export function putUint8(bytes: Uint8Array, at: number, value: number): void {
+  if ((value & 0xff) !== value) throw doesNotFit(value, 8)
+  bytes[at] = value
+}
+
+/** Writes a length or a count. Throws a RangeError unless it is an integer from 0 to 65 535. */
+export function putUint16(bytes: Uint8Array, at: number, value: number): void {
+  if ((value & 0xffff) !== value) throw doesNotFit(value, 16)
+  bytes[at] = value >> 8
+  bytes[at + 1] = value
+}
+
+function doesNotFit(value: number, bits: number): RangeError {
+  return new RangeError(`${value} does not fit into ${bits} bits`)
 }
 
 export function putInt32(bytes: Uint8Array, at: number, value: number): void {
@@ -58,7 +76,7 @@ export function getUint48(bytes: Uint8Array, at: number): number {
 
 /** Throws a RangeError from 2^48 on. */
 export function putUint48(bytes: Uint8Array, at: number, value: number): void {
-  if (value >= TWO_48) throw new RangeError(`${value} does not fit into 48 bits`)
+  if (value >= TWO_48) throw doesNotFit(value, 48)
   const high = Math.floor(value / TWO_32)
   putInt16(bytes, at, high)
   putInt32(bytes, at + 2, value - high * TWO_32)

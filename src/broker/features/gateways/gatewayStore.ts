@@ -11,6 +11,7 @@ import {
   hasPriorities,
   internedProperty,
   MessageProperty,
+  ProtocolError,
   queueOfPriority,
   type RemotingCommand,
   RequestCode,
@@ -108,7 +109,10 @@ export function gatewayStore(
   return {
     async GATEWAY_STORE(request, caller, broker) {
       const { address, connection } = caller
-      const { head, messages } = decodeGatewayStore(request.body)
+      const decoded = decode(request.body)
+      // Unlike SYSTEM_ERROR, this code tells the gateway not to repeat the request.
+      if (typeof decoded === 'string') return response(ResponseCode.MESSAGE_ILLEGAL, decoded)
+      const { head, messages } = decoded
       const signer = broker.gate.signerOf(request)
       pops.gateways.recordHeartbeat(crc32(head.gateway), connection, head.isStopping)
       const problem = changesProblem(head.changes)
@@ -145,6 +149,16 @@ export function gatewayStore(
         head.repeated.length === 0 ? run() : mutex.run('repetitions', run)
       )
     }
+  }
+}
+
+/** Returns the request's contents, or the reason why it is malformed. */
+function decode(body: Buffer | null): ReturnType<typeof decodeGatewayStore> | string {
+  try {
+    return decodeGatewayStore(body)
+  } catch (error) {
+    if (error instanceof ProtocolError) return error.message
+    throw error
   }
 }
 
@@ -247,9 +261,9 @@ class GatewayRequest {
       const outcome = storeOnce(broker, term, inputs, { payer, commands, isSet: isStored })
       if (outcome === 'tooLarge' || outcome === 'illegal') {
         if (isTransaction) return rolledBack('the transaction is too large')
-        // Retrying the request would not help, and would block all later messages.
+        // Repeating the request would block all later messages. The gateway splits it instead.
         result.refused = messages.map((_, at) => rejectionEntry(at, ILLEGAL))
-        return responseTo(RequestCode.GATEWAY_STORE, {}, result)
+        return rolledBack(ILLEGAL.remark)
       }
       if (typeof outcome === 'string') return path.responses.rejected(outcome, Version.V5_0_0)
       if (!(await outcome)) return path.responses.rejected('busy', Version.V5_0_0)

@@ -7,9 +7,10 @@ import {
   getInt64,
   getUint16,
   getUint32,
-  putInt16,
   putInt32,
-  putInt64
+  putInt64,
+  putUint8,
+  putUint16
 } from '../../bytes.ts'
 import { ProtocolError } from '../../errors.ts'
 import { bean } from '../../json/bean.ts'
@@ -137,13 +138,15 @@ export const GatewayHead = bean('GatewayHead', {
   logEpoch: optional(text()),
   /** Whether messages wait for the changes, so that their conditions also hold against those. */
   isExclusive: optional(boolean()),
+  /** Number of messages that follow. Derived from the messages; gateways up to 0.6.0 omit it. */
+  messageCount: optional(integer()),
   /** The accounts that sent the messages, each from an index on. Derived from the messages. */
   accounts: list(bean('GatewayAccount', { from: integer(), account: text() }))
 })
 export type GatewayHead = Of<typeof GatewayHead>
 
 export const GatewayStored = bean('GatewayStored', {
-  /** The reason why a transaction was rolled back; missing if it was stored. */
+  /** The reason why a transaction, or another request as a whole, was not stored; else missing. */
   rolledBack: optional(text()),
   /**
    * Messages that were not stored, by their position in the request; all others were. In a request
@@ -233,6 +236,8 @@ function gatewayMessageBytes(message: GatewayMessage, topicBytes: number): numbe
  *   u32 length, head in JSON · for each message:
  *   u16 length, topic · u32 spread · i64 born time · u8 length, born host ·
  *   u16 length, properties · u32 length, body
+ *
+ * Throws a RangeError if a part of a message is too long for its length field.
  */
 export function encodeGatewayStore(head: GatewayHead, messages: readonly GatewayMessage[]): Buffer {
   const accounts: GatewayHead['accounts'] = []
@@ -242,7 +247,7 @@ export function encodeGatewayStore(head: GatewayHead, messages: readonly Gateway
     if (account !== (accounts.at(-1)?.account ?? '')) accounts.push({ from: at, account })
     topics.push(at > 0 && topic === messages[at - 1]!.topic ? topics[at - 1]! : Buffer.from(topic))
   }
-  const headBytes = GatewayHead.encode({ ...head, accounts })
+  const headBytes = GatewayHead.encode({ ...head, accounts, messageCount: messages.length })
   let size = 4 + headBytes.length
   for (const [at, message] of messages.entries())
     size += gatewayMessageBytes(message, topics[at]!.length)
@@ -253,15 +258,15 @@ export function encodeGatewayStore(head: GatewayHead, messages: readonly Gateway
   for (const [i, message] of messages.entries()) {
     const topic = topics[i]!
     const { bornHost, properties, body } = message
-    putInt16(bytes, at, topic.length)
+    putUint16(bytes, at, topic.length)
     bytes.set(topic, at + 2)
     at += 2 + topic.length
     putInt32(bytes, at, message.spread)
     putInt64(bytes, at + 4, message.bornTimestamp)
-    bytes[at + 12] = bornHost.length
+    putUint8(bytes, at + 12, bornHost.length)
     bytes.set(bornHost, at + 13)
     at += 13 + bornHost.length
-    putInt16(bytes, at, properties.length)
+    putUint16(bytes, at, properties.length)
     bytes.set(properties, at + 2)
     at += 2 + properties.length
     putInt32(bytes, at, body.length)
@@ -271,7 +276,10 @@ export function encodeGatewayStore(head: GatewayHead, messages: readonly Gateway
   return bytes
 }
 
-/** Decodes it; messages are views of `bytes`. Throws ProtocolError LMQ_BAD_BODY. */
+/**
+ * Decodes it; messages are views of `bytes`. Throws ProtocolError LMQ_BAD_BODY unless the body has
+ * exactly the messages that its head announces.
+ */
 export function decodeGatewayStore(bytes: Buffer | null): {
   head: GatewayHead
   messages: GatewayMessage[]
@@ -305,7 +313,11 @@ export function decodeGatewayStore(bytes: Buffer | null): {
   let bornHost = topicBytes
   let topic = ''
   let run = -1
+  // After a wrong length, a client's bytes would be read as messages with topics of their own.
+  const { messageCount } = head
   while (at < end) {
+    if (messages.length === messageCount)
+      throw new ProtocolError('LMQ_BAD_BODY', 'bytes follow the last message of a gateway request')
     if (head.accounts[run + 1]?.from === messages.length) run += 1
     const before = topicBytes
     topicBytes = partOrPrevious(before, getUint16(bytes, take(2)))
@@ -324,6 +336,7 @@ export function decodeGatewayStore(bytes: Buffer | null): {
       account: run < 0 ? '' : head.accounts[run]!.account
     })
   }
+  if (messageCount !== undefined && messages.length !== messageCount) throw tooShort()
   return { head, messages }
 }
 
