@@ -47,12 +47,9 @@ for (const workload of WORKLOADS) {
 }
 
 const sizes = currentSizes()
-// A change may add lines that a later one deletes, so their limit stops only a new version.
-const limited = version === release.version ? { ...sizes, sourceLines: 0 } : sizes
-const grown = [...excesses(release.counts, counted), ...oversizes(release, limited)]
+const grown = [...excesses(release.counts, counted), ...oversizes(release, sizes)]
 const risen = rises(await readJson(FILE), counted)
-console.log(`\nsrc has ${sizes.sourceLines} lines; ${release.version} has ${release.sourceLines}.`)
-console.log([...grown, ...risen].join('\n'))
+console.log(['', ...grown, ...risen].join('\n'))
 // A new version may trade entries and bytes for latency, but no calls or sizes.
 if (values.write && grown.length === 0) {
   await writeJson(FILE, only(VOLUMES, counted))

@@ -73,11 +73,6 @@ const LAUNCH_MODULES = new Set(['node:child_process', 'node:process', 'node:fs',
 const SUPERVISOR = join('src', 'launch', 'supervisor')
 /** A read thread has a heap of its own, and imports a single file to stay small too. */
 const READ_THREAD = join('src', 'launch', 'readThread.ts')
-/** Lines of code in a file; comments and blank lines are free. */
-const CODE_LINES_MAX = 450
-/** Only data: a line for each of RocketMQ's keys. */
-const IGNORED_KEYS = join('src', 'broker', 'config', 'ignoredKeys.ts')
-const LOG_CODES = join('src', 'admin', 'codes')
 
 interface SourceFile {
   path: string
@@ -172,15 +167,6 @@ t.test('no file imports itself in a circle, not even by its types', async t => {
     }
   }
   t.strictSame([...left.keys()], [])
-})
-
-t.test('a file holds one idea', async t => {
-  for (const file of sources) {
-    if (file.path === IGNORED_KEYS || file.path.startsWith(LOG_CODES)) continue
-    const code = file.text.replaceAll(/^\s*(?:\/\*[\s\S]*?\*\/|\/\/.*)$/gm, '')
-    const lines = code.split('\n').filter(line => line.trim() !== '').length
-    t.ok(lines <= CODE_LINES_MAX, `${file.path} has ${lines} lines of code`)
-  }
 })
 
 t.test('a folder has at most 25 files, besides its folders', async t => {

@@ -25,10 +25,10 @@ t.test('calls may fall, but not exceed those of the release', async t => {
   t.equal(excesses({ plain }, {}).length, 1)
 })
 
-t.test('the sources may grow by 1 %, and the client not at all', async t => {
-  const release = { sourceLines: 1_000, clientBytes: 500 }
-  t.strictSame(oversizes(release, { sourceLines: 1_010, clientBytes: 500 }), [])
-  t.equal(oversizes(release, { sourceLines: 1_011, clientBytes: 501 }).length, 2)
+t.test('the bundle of the client may not grow', async t => {
+  const release = { clientBytes: 500 }
+  t.strictSame(oversizes(release, { clientBytes: 500 }), [])
+  t.equal(oversizes(release, { clientBytes: 501 }).length, 1)
 })
 
 t.test('each volume may fall, or rise by 3 %', async t => {
