@@ -1,5 +1,5 @@
 import { ClientError, isRejection } from '../client/index.ts'
-import { fileProblem, type Platform, reasonOf } from '../platform/index.ts'
+import { fileProblem, type Platform, printableBlock, reasonOf } from '../platform/index.ts'
 import { ResponseCode } from '../protocol/index.ts'
 import * as access from './access/accessCommands.ts'
 import { auditTrail } from './access/auditCommand.ts'
@@ -262,7 +262,7 @@ export async function runMqadmin(
     return await runCommand(command, words, io, { commands })
   } catch (error) {
     if ((error as Error).cause instanceof UsageError) io.stdout(usageText(command))
-    io.stderr(`mqadmin ${command.name}: ${reasonOf(error)}\n`)
+    io.stderr(`mqadmin ${command.name}: ${printableBlock(reasonOf(error))}\n`)
     return command.failureStatus ?? 1
   }
 }

@@ -1,4 +1,4 @@
-import type { LogFields, Logger } from '../platform/index.ts'
+import { type LogFields, type Logger, printableBlock } from '../platform/index.ts'
 
 /** Writes warnings and errors to the console, and nothing else. */
 export const consoleLogger: Logger = {
@@ -12,7 +12,7 @@ export const consoleLogger: Logger = {
 function line(message: string, { error, ...others }: LogFields = {}): string {
   const where = Object.entries(others).map(([name, value]) => `${name}=${value}`)
   const cause = error === undefined ? '' : `: ${error}`
-  return `ledgermq: ${[message, ...where].join(' ')}${cause}`
+  return printableBlock(`ledgermq: ${[message, ...where].join(' ')}${cause}`)
 }
 
 /** Returns a logger that also passes each warning and error to `onError`. */

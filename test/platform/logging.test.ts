@@ -35,6 +35,21 @@ function textOf(path: string): string {
   }
 }
 
+t.test('no control character reaches a log, and JSON lines keep their values', async t => {
+  const directory = t.testdir()
+  const text = 'a\x1b[31m\x7f\x9b\u202e\u2028\r\nb'
+  for (const format of ['text', 'json'] as const) {
+    const logging = new Logging({ directory, level: 'info', console: false, format })
+    logging.logger(format).info(text, { text, list: [text], error: new Error(text) })
+    logging.lineFiles(format)('-lines', JSON.stringify({ text }))
+    await logging.close()
+  }
+  const lineOf = (name: string): string => textOf(join(directory, `${name}.log`)).trimEnd()
+  for (const name of ['text', 'json', 'text-lines']) t.match(lineOf(name), /^[ -~]+$/)
+  t.has(JSON.parse(lineOf('json')), { message: text, text, list: [text] })
+  t.strictSame(JSON.parse(lineOf('text-lines')), { text })
+})
+
 t.test('an event is one line with its fields, below the level it is none', async t => {
   const directory = t.testdir()
   const logging = new Logging({ directory, level: 'info', console: false })

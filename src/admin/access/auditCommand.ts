@@ -27,6 +27,7 @@ export const auditTrail = command({
     events.reverse().sort((a, b) => compareText(a.time, b.time))
     yield* events.slice(-limit)
   },
+  isTextCode: true,
   text: event => `${JSON.stringify(event)}\n`
 })
 

@@ -11,7 +11,7 @@ import {
   Producer,
   parseNameServers
 } from '../../client/index.ts'
-import type { Platform } from '../../platform/index.ts'
+import { type Platform, printable, printableBlock, printableLines } from '../../platform/index.ts'
 import { type Cell, format } from '../text/format.ts'
 import { CommandError } from './errors.ts'
 import type { CommandIo, ToolCredentials } from './io.ts'
@@ -46,8 +46,13 @@ interface Definition<R, V> {
    * output of `--format json`, where an array counts as its elements.
    */
   run(context: CommandContext, options: V): AsyncIterable<R>
-  /** Formats a result as RocketMQ does. `index` is the number of earlier results. */
+  /**
+   * Formats a result as RocketMQ does. `index` is the number of earlier results. The control
+   * characters in the result's strings have been escaped, because clients choose many of them.
+   */
   text(result: NoInfer<R>, options: V, index: number): string
+  /** Whether the text is JSON or a script, so that `text` needs the result's strings unescaped. */
+  readonly isTextCode?: boolean
   /** Text before the first result. A command that fails before it prints only its error. */
   head?(options: V): string
   /** Text after a success. */
@@ -157,7 +162,8 @@ export class CommandContext {
     this.#progressMs = nowMs
     const filled = Math.round((BAR_COLUMNS * percent) / 100)
     const bar = '#'.repeat(filled).padEnd(BAR_COLUMNS)
-    stderr(isTerminal ? `\r[${bar}] ${percent} % ${what}\x1b[K` : `${what}: ${percent} %\n`)
+    const task = printable(what)
+    stderr(isTerminal ? `\r[${bar}] ${percent} % ${task}\x1b[K` : `${task}: ${percent} %\n`)
     this.#hasBar = isTerminal
   }
 
@@ -167,11 +173,14 @@ export class CommandContext {
     this.#hasBar = false
   }
 
-  /** Writes to stdout. Only the runner calls it: commands yield results. */
+  /**
+   * Writes to stdout, and escapes control characters other than line breaks and tabs. JSON keeps
+   * its meaning. Only the runner calls it: commands yield results.
+   */
   write(text: string): void {
     this.#endProgress()
     if (text === '') return
-    this.io.stdout(text)
+    this.io.stdout(printableLines(text))
     this.#isMidLine = !text.endsWith('\n')
   }
 
@@ -186,7 +195,7 @@ export class CommandContext {
   /** Reports a problem that does not end the command. */
   warn(text: string): void {
     this.#endProgress()
-    this.io.stderr(`${text}\n`)
+    this.io.stderr(`${printableBlock(text)}\n`)
   }
 
   /** Returns a started producer, which `close` closes. `options` replace those of `admin`. */

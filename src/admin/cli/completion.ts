@@ -15,6 +15,7 @@ export const completion = command({
       throw new CommandError('name your shell, bash or zsh: mqadmin completion bash')
     yield { shell, script: shell === 'bash' ? bashText(commands) : zshText(commands) }
   },
+  isTextCode: true,
   text: ({ script }) => script
 })
 

@@ -21,6 +21,8 @@ export interface CommandIo {
   readonly stdin?: AsyncIterable<Buffer>
   /** Whether stderr is a terminal, which can show a progress bar. Default false. */
   readonly isTerminal?: boolean
+  /** Whether stdout is a terminal. Default false. */
+  readonly isStdoutTerminal?: boolean
   /** Default: those of conf/tools.yml below ROCKETMQ_HOME. */
   readonly credentials?: ToolCredentials
 }

@@ -1,4 +1,7 @@
 /** Prints the results of a command as they come, as text or as JSON. */
+
+import { printableBlock, printableLines } from '../../platform/index.ts'
+import { printableResult } from '../text/printableResult.ts'
 import type { Command, CommandContext } from './command.ts'
 import { omitUnrouted } from './reach.ts'
 
@@ -19,15 +22,19 @@ export async function printText(
   options: unknown,
   onResult?: ResultListener
 ): Promise<void> {
+  // Scripts get the lines of a body as RocketMQ prints them. A person must be able to tell them from
+  // the next message.
+  const multiline = context.io.isStdoutTerminal === true ? printableBlock : printableLines
   let head = command.head?.(options) ?? ''
   let first: unknown
   let index = 0
   for await (const result of resultsOf(context, command, options)) {
-    const text = command.text(result, options, index++)
+    const shown = command.isTextCode === true ? result : printableResult(result, multiline)
+    const text = command.text(shown, options, index++)
     context.write(head + text)
     onResult?.(result, text)
     head = ''
-    first ??= result
+    first ??= shown
   }
   context.write(head + (command.foot?.(options, first) ?? ''))
 }

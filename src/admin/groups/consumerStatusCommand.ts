@@ -1,5 +1,5 @@
 import { compareText } from '../../client/index.ts'
-import { reasonOf } from '../../platform/index.ts'
+import { printable, reasonOf } from '../../platform/index.ts'
 import { ConsumerRunningInfo, versionName } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { flag, required, value } from '../cli/options.ts'
@@ -66,7 +66,7 @@ async function* saveAll(context: CommandContext, broker: string, group: string, 
   for (const { clientId, version } of connectionSet) {
     try {
       const info = await runningInfoOf(context, broker, group, clientId, jstack)
-      const name = clientId.replaceAll('/', '_')
+      const name = printable(clientId).replaceAll('/', '_')
       const path = await context.save(directory, name, Buffer.from(runningInfoText(info)))
       found.set(clientId, info)
       yield { type: 'file' as const, clientId, version: versionName(version), path }

@@ -5,7 +5,7 @@ import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError, nullOn } from '../cli/errors.ts'
 import { required, timestamp } from '../cli/options.ts'
 import { fromEach } from '../cli/reach.ts'
-import { printable, TIME_FORMATS, table, timeOr, timeText } from '../text/format.ts'
+import { TIME_FORMATS, table, timeOr, timeText } from '../text/format.ts'
 import { timeOrNull } from '../text/values.ts'
 
 /** Maximum number of keys listed: stuck keys first, then the oldest. */
@@ -96,7 +96,7 @@ export function keysText(progress: KeysValue, showsAll: boolean): string {
   const rows = KEYS.of(list, each => {
     const reason = each.reason === null ? stateText(each) : `${each.reason} (${stateText(each)})`
     const oldest = timeOr(each.oldestTimestamp, 'N/A')
-    return [printable(each.key), each.state, each.messages, oldest, printable(reason)]
+    return [each.key, each.state, each.messages, oldest, reason]
   })
   return `\n${TOTALS.head()}${totals}${list.length === 0 ? '' : `\n${rows}`}`
 }

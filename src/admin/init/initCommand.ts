@@ -67,7 +67,7 @@ export const init = command({
     for (const warning of warnings) context.warn(warning)
     const advice = adviceFor(result, relative('', result.directory) || '.')
     if (isOwnContext) advice.push(`Commands without -n now use the context ${name}.`)
-    context.note('%s\n', advice.join('\n'))
+    for (const line of advice) context.note('%s%n', line)
     yield { directory: result.directory, context: name, nameServers, machines, written }
   },
   text: () => ''

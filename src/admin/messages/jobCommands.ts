@@ -3,7 +3,7 @@
 import { command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
 import { oneOf, required, type Values, value } from '../cli/options.ts'
-import { printable, table, timeOr } from '../text/format.ts'
+import { table, timeOr } from '../text/format.ts'
 
 const JOBS = table(
   '%-24s  %-24s  %-20s  %-20s  %-20s  %-20s  %s%n',
@@ -38,8 +38,8 @@ export const listRepeatingJobs = command({
   },
   head: JOBS.head,
   text({ topic, name, cron, timeZone, nextAtMs, brokerName, account }) {
-    const [next, owner] = [timeOr(nextAtMs, 'suspended'), printable(account ?? '-')]
-    return JOBS.row(topic, printable(name), cron, timeZone, next, brokerName, owner)
+    const [next, owner] = [timeOr(nextAtMs, 'suspended'), account ?? '-']
+    return JOBS.row(topic, name, cron, timeZone, next, brokerName, owner)
   }
 })
 
@@ -74,7 +74,7 @@ export const cancelMessage = command({
     if (!inTime) throw new CommandError(`not all messages were cancelled in time: ${reasons}`)
   },
   head: OUTCOMES.head,
-  text: ({ messageId, group, outcome }) => OUTCOMES.row(printable(messageId), group ?? '-', outcome)
+  text: ({ messageId, group, outcome }) => OUTCOMES.row(messageId, group ?? '-', outcome)
 })
 
 export const deliverMessageNow = command({

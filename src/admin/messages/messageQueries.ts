@@ -239,8 +239,9 @@ function inspectedText(message: Awaited<ReturnType<typeof inspect>>, withId: boo
   const lines = messageLines(message)
   if (withId) lines.unshift(['OffsetID:', message.offsetMessageId])
   lines.push(['Message Body Path:', message.bodyPath])
-  if (message.body !== null) lines.push(['Message Body:', message.body])
-  const text = textOf(lines, line => format('%-20s %s%n', ...line))
+  // A body keeps its line breaks, which `format` would escape.
+  const body = message.body === null ? '' : `${format('%-20s', 'Message Body:')} ${message.body}\n`
+  const text = textOf(lines, line => format('%-20s %s%n', ...line)) + body
   if (message.tracks === null) return text
   const tracks = textOf(
     message.tracks,

@@ -1,9 +1,12 @@
+import { printable } from '../../platform/index.ts'
+
 export type Cell = string | number | boolean | null
 
 /**
  * Formats like the part of Java's printf that RocketMQ's tools use: `%s %d %f` with minus, zero,
  * width and precision, `%n` for a line break, `%%`. Texts longer than their column are not
- * truncated, but `%-32<32s` shows only the last 32 characters.
+ * truncated, but `%-32<32s` shows only the last 32 characters. Control characters in the values are
+ * escaped, so only the pattern can begin a line.
  */
 export function format(pattern: string, ...values: readonly Cell[]): string {
   let next = 0
@@ -16,7 +19,9 @@ export function format(pattern: string, ...values: readonly Cell[]): string {
       const value = values[next++] ?? ''
       const columns = Number(width)
       const whole =
-        precision === undefined ? String(value) : Number(value).toFixed(Number(precision))
+        precision === undefined
+          ? printable(String(value))
+          : Number(value).toFixed(Number(precision))
       const text = max === undefined ? whole : whole.slice(-Number(max))
       if (left === '-') return text.padEnd(columns)
       return text.padStart(columns, zero === '0' ? '0' : ' ')
@@ -95,12 +100,4 @@ export function permText(perm: number): string {
 
 function pad(value: number, digits: number): string {
   return String(value).padStart(digits, '0')
-}
-
-/**
- * Replaces control characters, because keys and ids come from clients and must not inject terminal
- * escapes.
- */
-export function printable(text: string): string {
-  return text.replace(/\p{Cc}/gu, '?')
 }

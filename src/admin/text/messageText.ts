@@ -1,5 +1,6 @@
 import type { ReceivedMessage } from '../../client/index.ts'
 import { describeQueue, type SendResult } from '../../client/index.ts'
+import { printable } from '../../platform/index.ts'
 import { MessageProperty } from '../../protocol/index.ts'
 import { type Cell, timeWithMillis } from './format.ts'
 import { javaMapText } from './javaOrder.ts'
@@ -25,16 +26,16 @@ function propertiesMapText(message: ReceivedMessage, bounds: QueueBounds | null)
 
 /** Formats a message in one line, like RocketMQ's `MessageExt.toString`. */
 export function messageText(message: ReceivedMessage, bounds: QueueBounds | null): string {
-  return (
+  return printable(
     `MessageExt [brokerName=${message.queue.brokerName}, queueId=${message.queue.queueId}, ` +
-    `storeSize=${message.storeSizeBytes}, queueOffset=${message.queueOffset}, sysFlag=${message.sysFlag}, ` +
-    `bornTimestamp=${message.bornTimestamp}, bornHost=/${message.bornHost}, ` +
-    `storeTimestamp=${message.storeTimestamp}, storeHost=/${message.storeHost}, ` +
-    `msgId=${message.offsetMessageId}, commitLogOffset=${message.commitLogOffset}, bodyCRC=${message.bodyCrc}, ` +
-    `reconsumeTimes=${message.reconsumeTimes}, preparedTransactionOffset=${message.preparedTransactionOffset}, ` +
-    `toString()=Message{topic='${message.topic}', flag=${message.flag}, ` +
-    `properties=${propertiesMapText(message, bounds)}, body=[${[...message.body].map(signed).join(', ')}], ` +
-    `transactionId='null'}]`
+      `storeSize=${message.storeSizeBytes}, queueOffset=${message.queueOffset}, sysFlag=${message.sysFlag}, ` +
+      `bornTimestamp=${message.bornTimestamp}, bornHost=/${message.bornHost}, ` +
+      `storeTimestamp=${message.storeTimestamp}, storeHost=/${message.storeHost}, ` +
+      `msgId=${message.offsetMessageId}, commitLogOffset=${message.commitLogOffset}, bodyCRC=${message.bodyCrc}, ` +
+      `reconsumeTimes=${message.reconsumeTimes}, preparedTransactionOffset=${message.preparedTransactionOffset}, ` +
+      `toString()=Message{topic='${message.topic}', flag=${message.flag}, ` +
+      `properties=${propertiesMapText(message, bounds)}, body=[${[...message.body].map(signed).join(', ')}], ` +
+      `transactionId='null'}]`
   )
 }
 
@@ -66,7 +67,7 @@ export interface MessageValue extends ReturnType<typeof fieldsOf> {
 
 /** Formats a message as `printMsg` does. */
 export function printedText({ body, [SOURCE]: { message, bounds } }: MessageValue): string {
-  return `MSGID: ${message.messageId} ${messageText(message, bounds)} BODY: ${body ?? 'NOT PRINT BODY'}\n`
+  return `MSGID: ${printable(message.messageId)} ${messageText(message, bounds)} BODY: ${body ?? 'NOT PRINT BODY'}\n`
 }
 
 export function sendValue({ status, messageId, offsetMessageId, queue, queueOffset }: SendResult) {

@@ -1,4 +1,5 @@
 import { describeQueue, type MessageQueue } from '../../client/index.ts'
+import { printableLines } from '../../platform/index.ts'
 import type { ConsumerRunningInfo, ProcessQueueInfo } from '../../protocol/index.ts'
 import { format, table, timeWithMillis } from './format.ts'
 
@@ -38,7 +39,7 @@ export function runningInfoText(info: ConsumerRunningInfo): string {
     ...[topic, each.pullRT, each.pullTPS, each.consumeRT],
     ...[each.consumeOKTPS, each.consumeFailedTPS, each.consumeFailedMsgs]
   ])
-  return jstack === undefined ? text : `${text}\n\n#Consumer jstack#\n${jstack}`
+  return jstack === undefined ? text : `${text}\n\n#Consumer jstack#\n${printableLines(jstack)}`
 }
 
 function processQueueText(queue: ProcessQueueInfo): string {

@@ -156,6 +156,7 @@ export const allocateMQ = command({
         .map(({ brokerName, queueId, topic }) => ({ brokerName, queueId, topic }))
     yield { result }
   },
+  isTextCode: true,
   text: result => `${JSON.stringify(result)}\n`
 })
 

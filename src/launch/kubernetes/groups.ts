@@ -188,6 +188,6 @@ async function logChanges<T>(
   for (;;) {
     const next = await changes.next()
     if (next.done) return next.value
-    context.note('%s', topicChangeText(next.value))
+    context.note('%s%n', topicChangeText(next.value).trimEnd())
   }
 }

@@ -161,6 +161,7 @@ export function commandIo(platform = localPlatform()): CommandIo {
     env: process.env,
     platform,
     stdin: process.stdin,
-    isTerminal: process.stderr.isTTY === true
+    isTerminal: process.stderr.isTTY === true,
+    isStdoutTerminal: process.stdout.isTTY === true
   }
 }

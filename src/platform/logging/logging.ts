@@ -9,6 +9,7 @@ import { settlesWithin } from '../time/pause.ts'
 import { BoundedLogger } from './boundedLogger.ts'
 import { consoleTarget, LogFile } from './logFile.ts'
 import { LogWriter, type LogWriterOptions } from './logWriter.ts'
+import { printable } from './printable.ts'
 
 /** Log levels, most urgent first. */
 export const LOG_LEVELS = ['error', 'warn', 'info', 'debug'] as const
@@ -72,7 +73,7 @@ export class Logging {
     return (suffix, line) => {
       const file = this.#files.get(name + suffix) ?? this.#open(name + suffix, jsonLineOf)
       const writer = file ?? this.#console
-      writer?.write(line)
+      writer?.write(printable(line))
     }
   }
 
@@ -148,7 +149,7 @@ function jsonLineOf(name: string, level: LogLevel, message: string, fields?: Log
   const event = { time: new Date().toISOString(), level, logger: name, message: truncate(message) }
   const more = Object.entries(fields ?? {}).map(([key, value]) => [key, jsonValue(value)])
   // The event's own names come first, and win.
-  return JSON.stringify({ ...event, ...Object.fromEntries(more), ...event })
+  return printable(JSON.stringify({ ...event, ...Object.fromEntries(more), ...event }))
 }
 
 function jsonValue(value: unknown): unknown {
@@ -162,8 +163,8 @@ function jsonValue(value: unknown): unknown {
  * role=leader`.
  */
 function lineOf(name: string, level: LogLevel, message: string, fields?: LogFields): string {
-  const sentence = oneLine(truncate(message))
-  return `${localTime(new Date())} ${level.toUpperCase()} ${name} - ${sentence}${tail(fields)}`
+  const event = printable(truncate(message) + tail(fields))
+  return `${localTime(new Date())} ${level.toUpperCase()} ${name} - ${event}`
 }
 
 function localTime(now: Date): string {
@@ -185,15 +186,11 @@ function plain(value: unknown): string {
     const text = truncate(value)
     return /^[\w./:@%;,+-]+$/.test(text) ? text : JSON.stringify(text)
   }
-  if (typeof value === 'object' && value !== null) return oneLine(truncate(JSON.stringify(value)))
+  if (typeof value === 'object' && value !== null) return truncate(JSON.stringify(value))
   return String(value)
 }
 
 function truncate(text: string): string {
   if (text.length <= FIELD_CHARACTERS_MAX) return text
   return `${text.slice(0, FIELD_CHARACTERS_MAX)}… (${text.length} characters)`
-}
-
-function oneLine(text: string): string {
-  return text.replaceAll('\n', '\\n').replaceAll('\r', '\\r')
 }

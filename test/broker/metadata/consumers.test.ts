@@ -52,6 +52,21 @@ t.test('groups of clients', async t => {
     t.strictSame(broker.producers.groups(), [])
   })
 
+  t.test('a heartbeat skips a group that cannot exist, and registers the others', async t => {
+    const one = new TestClient(t, broker.address, 'one')
+    for (const name of ['bad\x1b[31m\nname', 'with space', '']) {
+      t.equal((await one.heartbeat(name, { T: {} }, { producers: ['any.name'] })).code, 0)
+      t.equal(broker.consumers.find(name), undefined)
+    }
+    t.strictSame(broker.producers.groups(), ['any.name'])
+    // An import from RocketMQ 4 creates groups without checking their names.
+    await broker.groups.ensure('imported.name')
+    await one.heartbeat('imported.name', { T: {} })
+    t.strictSame(await list(one, 'imported.name'), ['one'])
+    await one.remoting.close()
+    await until(() => broker.consumers.find('imported.name') === undefined)
+  })
+
   t.test('a group that wants no notices of changes gets none', async t => {
     const one = new TestClient(t, broker.address, 'one')
     const notices: string[] = []

@@ -2,6 +2,7 @@ import { reasonOf, settlesWithin } from '../../../platform/index.ts'
 import {
   abilitiesOf,
   type ConsumerData,
+  groupProblem,
   isOwnClient,
   ResponseCode,
   response,
@@ -91,6 +92,7 @@ export const heartbeat: Handlers<MetadataContext> = {
     const rejectsPulls = broker.config.values.rejectPullConsumerEnable
     for (const consumer of data.consumerDataSet)
       if (rejectsPulls && consumer.consumeType === 'CONSUME_ACTIVELY') continue
+      else if (hasUnusableName(consumer, clientId, broker)) continue
       else if (
         tryRegister(
           () => registerConsumer(consumer, data.withoutSub, client, caller, broker),
@@ -118,6 +120,27 @@ export const heartbeat: Handlers<MetadataContext> = {
     }
     return response(ResponseCode.SUCCESS)
   }
+}
+
+/**
+ * Returns whether the consumer's group can never exist, and logs it. Like RocketMQ 5, the broker
+ * then skips the consumer without failing the heartbeat, which other groups of the process share.
+ * A group that was imported from RocketMQ 4 may have any name, and so may a producer group.
+ */
+function hasUnusableName(
+  { groupName: group }: ConsumerData,
+  clientId: string,
+  broker: MetadataContext
+): boolean {
+  const problem = groupProblem(group)
+  if (problem === null || problem === 'tooLong' || broker.groups.find(group) !== undefined)
+    return false
+  broker.logger.warn('LMQ3055: Failed to create a subscription group', {
+    group,
+    clientId,
+    reason: 'rename the group: a name consists of letters, digits, %, |, _ and -'
+  })
+  return true
 }
 
 function registerConsumer(
