@@ -3,11 +3,12 @@
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { createRealPlatform, pause, silentLogger } from '../../src/platform/index.ts'
+import { createRealPlatform, type Disk, pause, silentLogger } from '../../src/platform/index.ts'
 import { LocalSnapshot } from '../../src/store/checkpoint/localSnapshot.ts'
 import { dumpState, loadState } from '../../src/store/checkpoint/stateDump.ts'
 import type { KeyValueStore } from '../../src/store/database/keyValueStore.ts'
 import { checkLevel } from '../../src/store/database/levelCheck.ts'
+import { crc32c, maskedCrc } from '../../src/store/database/levelFormat.ts'
 import { openLevelStore } from '../../src/store/database/levelStore.ts'
 import {
   fingerprint,
@@ -66,6 +67,81 @@ t.test("after damage in LevelDB's log, the state is one that once existed", asyn
       what
     )
   }
+})
+
+/** Moves the last of the equally long batches to a new log, as LevelDB does after 4 MiB. */
+function beginLog(directory: string, batches: number): string {
+  const [older, newer] = [fileIn(directory, /\.log$/), join(directory, '000099.log')]
+  const bytes = readFileSync(older)
+  const cut = bytes.length - bytes.length / batches
+  writeFileSync(newer, bytes.subarray(cut))
+  writeFileSync(older, bytes.subarray(0, cut))
+  return older
+}
+
+/** Appends an edit to the manifest, as a compaction does that ends after change `sequence`. */
+function recordSequence(directory: string, sequence: number): void {
+  const record = Buffer.from([0, 0, 0, 0, 2, 0, 1, 4, sequence])
+  record.writeUInt32LE(maskedCrc(crc32c(record, 6)))
+  change(fileIn(directory, /^MANIFEST/), bytes => Buffer.concat([bytes, record]))
+}
+
+t.test('the batches after a lost log are dropped', async t => {
+  const directory = t.testdir()
+  const intact = join(directory, 'intact')
+  const keys = keysOf(4)
+  // The second opening turns the first key into a table.
+  for (const part of [keys.slice(0, 1), keys.slice(1)]) {
+    const state = await open(intact)
+    for (const key of part) await state.write([{ key, value: key }], { sync: false })
+    await state.close()
+  }
+  const LOSSES: [string, (older: string) => void, number][] = [
+    ['none', () => {}, 4],
+    ['empty', older => writeFileSync(older, ''), 1],
+    ['zeros', older => change(older, bytes => bytes.fill(0)), 1],
+    ['missing', older => rmSync(older), 1],
+    ['torn in its first batch', older => change(older, bytes => bytes.subarray(0, 10)), 1],
+    ['without its last batch', older => change(older, all => all.subarray(0, all.length / 2)), 2]
+  ]
+  for (const [what, lose, kept] of LOSSES) {
+    for (const sequence of [1, 3, 4]) {
+      const copy = join(directory, `${what} ${sequence}`)
+      cpSync(intact, copy, { recursive: true })
+      const older = beginLog(copy, 3)
+      recordSequence(copy, sequence)
+      lose(older)
+      const reopened = await open(copy)
+      const found = (await reopened.getMany(keys)).map(value => value !== undefined)
+      await reopened.close()
+      const expected = keys.map((_, at) => at < kept)
+      t.strictSame(found, expected, `${what}; the manifest counts ${sequence} changes`)
+    }
+  }
+  for (const name of readdirSync(intact)) if (!name.endsWith('.log')) rmSync(join(intact, name))
+  await t.rejects(open(intact), { name: 'StateDamagedError' }, 'a log alone is no database')
+})
+
+t.test('a synced write also syncs the previous log, and then the directory', async t => {
+  const directory = join(t.testdir(), 'state')
+  const synced: string[] = []
+  const disk: Disk = {
+    ...platform.disk,
+    async open(path, options) {
+      const file = await platform.disk.open(path, options)
+      return Object.assign(file, { datasync: async () => void synced.push(path) })
+    },
+    syncDirectory: async path => void synced.push(path)
+  }
+  const state = await openLevelStore(directory, { ...platform, disk }, silentLogger)
+  const previous = join(directory, '000001.log')
+  writeFileSync(previous, '')
+  const changes = [{ key: keyOf(0), value: keyOf(0) }]
+  await state.write(changes, { sync: false })
+  t.strictSame(synced, [])
+  await state.write(changes, { sync: true })
+  t.strictSame([synced[0], synced.at(-1)], [previous, directory])
+  await state.close()
 })
 
 t.test('a damaged table or manifest is reported, and a compacted database is not', async t => {

@@ -15,7 +15,10 @@ export interface KeyValueStore {
   ): AsyncIterable<readonly (readonly [Buffer, Buffer])[]>
   /** Returns the value of each key; undefined for a missing one. */
   getMany(keys: Buffer[]): Promise<(Buffer | undefined)[]>
-  /** Writes all changes or none. With `sync` they are on the disk when it resolves. */
+  /**
+   * Writes all changes or none. With `sync` they are on the disk when it resolves, and so are all
+   * earlier ones.
+   */
   write(changes: Iterable<KeyValueChange>, options: { sync: boolean }): Promise<void>
   /** Resolves when deleted keys in [`from`, `to`) no longer slow down reads. */
   compact(from: Buffer, to: Buffer): Promise<void>

@@ -14,6 +14,8 @@ const FOOTER_BYTES = 48
 const TRAILER_BYTES = 5
 /** A file that marks a database in which a compaction has copied damage. */
 export const DAMAGE_NAME = 'DAMAGED'
+/** Matches the names of LevelDB's write-ahead logs. */
+export const LOG_NAME = /^\d+\.log$/
 /** The last bytes of a complete table. */
 export const TABLE_MAGIC = Buffer.from('57fb808b247547db', 'hex')
 const SNAPPY = 1
@@ -28,7 +30,12 @@ const EditTag = {
   newFile: 7,
   previousLog: 9
 } as const
-const SKIPPED_NUMBER_TAGS: number[] = [EditTag.nextFile, EditTag.lastSequence, EditTag.previousLog]
+const NUMBER_TAGS: number[] = [
+  EditTag.logNumber,
+  EditTag.nextFile,
+  EditTag.lastSequence,
+  EditTag.previousLog
+]
 
 /** The position at which to truncate a log so that the remainder is a state that once existed. */
 export interface LevelTruncation {
@@ -63,7 +70,7 @@ export async function checkLevel(disk: Disk, directory: string): Promise<LevelRe
         report.tables += 1
         report.bytes += bytes
       }
-      cut = await findTruncation(disk, directory, files, version.logNumber)
+      cut = await findTruncation(disk, directory, files, version)
     } catch (error) {
       faults.push(damageOf(error))
     }
@@ -105,13 +112,17 @@ function damageOf(error: unknown): string {
   return reasonOf(error)
 }
 
+/** A log counts too: LevelDB would apply it to a new database, without the tables before it. */
 function hasData(files: ReadonlyMap<string, number>): boolean {
-  return [...files.keys()].some(name => /\.(ldb|sst)$|^MANIFEST-/.test(name))
+  return [...files.keys()].some(name => /\.(ldb|sst|log)$|^MANIFEST-/.test(name))
 }
 
 interface Version {
   readonly tables: ReadonlyMap<number, number>
+  /** The log that continues the tables. */
   readonly logNumber: number
+  /** The last change before the manifest's last edit. It may be in a log, and not in a table. */
+  readonly lastSequence: number
 }
 
 /** Reads the manifest. Throws a descriptive error if there is no usable one. */
@@ -123,13 +134,12 @@ async function readVersion(disk: Disk, directory: string): Promise<Version> {
   if (manifest.badAt !== -1) throw new Error(`${name} is damaged at byte ${manifest.badAt}`)
   if (manifest.records.length === 0) throw new Error(`${name} is empty`)
   const tables = new Map<number, number>()
-  let logNumber = 0
+  const numbers = new Map<number, number>()
   for (const { parts } of manifest.records) {
     const reader = new VarintReader(Buffer.concat(parts))
     while (!reader.isAtEnd) {
       const tag = reader.number()
       if (tag === EditTag.comparator) reader.slice()
-      else if (tag === EditTag.logNumber) logNumber = reader.number()
       else if (tag === EditTag.compactPointer) {
         reader.number()
         reader.slice()
@@ -142,11 +152,12 @@ async function readVersion(disk: Disk, directory: string): Promise<Version> {
         tables.set(number, reader.number())
         reader.slice()
         reader.slice()
-      } else if (SKIPPED_NUMBER_TAGS.includes(tag)) reader.number()
+      } else if (NUMBER_TAGS.includes(tag)) numbers.set(tag, reader.number())
       else throw new Error(`${name} has an edit of unknown kind ${tag}`)
     }
   }
-  return { tables, logNumber }
+  const logNumber = numbers.get(EditTag.logNumber) ?? 0
+  return { tables, logNumber, lastSequence: numbers.get(EditTag.lastSequence) ?? 0 }
 }
 
 async function tableFault(
@@ -223,12 +234,12 @@ async function findTruncation(
   disk: Disk,
   directory: string,
   files: ReadonlyMap<string, number>,
-  logNumber: number
+  version: Version
 ): Promise<LevelTruncation | null> {
   const names = [...files.keys()]
-    .filter(name => /^\d+\.log$/.test(name) && Number.parseInt(name, 10) >= logNumber)
+    .filter(name => LOG_NAME.test(name) && Number.parseInt(name, 10) >= version.logNumber)
     .sort((a, b) => Number.parseInt(a, 10) - Number.parseInt(b, 10))
-  let expected = -1
+  let expected: number | null = null
   let end: { name: string; atBytes: number } | null = null
   for (const [i, name] of names.entries()) {
     const log = readLevelLog(await read(disk, join(directory, name)))
@@ -241,9 +252,9 @@ async function findTruncation(
       // The second fragment fills a block or ends the record, so two contain its header.
       const bytes = Buffer.concat(parts.slice(0, 2))
       const sequence = bytes.length < BATCH_HEADER_BYTES ? -1 : Number(bytes.readBigUInt64LE(0))
-      if (sequence === -1 || (expected !== -1 && sequence !== expected)) {
-        return { name, atBytes: at, behind }
-      }
+      const follows =
+        expected === null ? followsTables(version, name, sequence) : sequence === expected
+      if (!follows) return { name, atBytes: at, behind }
       expected = sequence + bytes.readUInt32LE(8)
     }
     if (log.badAt === -1) continue
@@ -251,6 +262,18 @@ async function findTruncation(
     end ??= { name, atBytes: log.badAt }
   }
   return end === null ? null : { ...end, behind: [] }
+}
+
+/**
+ * Returns whether the first batch that was found is known to continue the tables.
+ *
+ * LevelDB does not sync a log that it closes, so a power loss can empty it and keep the next one.
+ * The sequence alone does not show that, because the manifest's may count the lost batches. If the
+ * log was empty all along, the later batches are dropped needlessly, and replayed from the Raft log.
+ */
+function followsTables(version: Version, logName: string, sequence: number): boolean {
+  const isFirstLog = Number.parseInt(logName, 10) === version.logNumber
+  return isFirstLog && sequence > 0 && sequence <= version.lastSequence + 1
 }
 
 async function read(disk: Disk, path: string): Promise<Buffer> {

@@ -14,7 +14,7 @@ import {
   StateDamagedError,
   StateOpenError
 } from './keyValueStore.ts'
-import { checkLevel, checkOpenLevel, type LevelTruncation } from './levelCheck.ts'
+import { checkLevel, checkOpenLevel, type LevelTruncation, LOG_NAME } from './levelCheck.ts'
 import { TableWatch } from './tableWatch.ts'
 
 const BLOCK_PAIRS_MAX = 1000
@@ -222,6 +222,7 @@ class LevelStore implements KeyValueStore {
         this.#failed = true
         throw error
       })
+      if (sync) await this.#syncEarlierWrites()
     } finally {
       batch._clear()
       if (this.#failed || bytes > REUSED_BYTES_MAX) {
@@ -229,6 +230,33 @@ class LevelStore implements KeyValueStore {
         await batch.close()
       }
     }
+  }
+
+  /**
+   * Completes a write with `sync`, after which the Raft log may be trimmed. LevelDB syncs only its
+   * current log: neither the previous one, without which the write is dropped at the next start, nor
+   * the directory that names them. On macOS its fsync also ends in the drive's cache, which the sync
+   * of the directory empties (F_FULLFSYNC in fcntl(2)).
+   */
+  async #syncEarlierWrites(): Promise<void> {
+    const { disk } = this.#platform
+    for (const { name } of await disk.list(this.#directory)) {
+      if (!LOG_NAME.test(name)) continue
+      const file = await disk.open(join(this.#directory, name)).catch(error => {
+        // A log is deleted once a synced table has its changes.
+        if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
+      })
+      try {
+        await file?.datasync()
+      } catch (error) {
+        // A second sync would succeed without writing anything. A reopening writes a table.
+        this.#failed = true
+        throw error
+      } finally {
+        await file?.close()
+      }
+    }
+    await disk.syncDirectory(this.#directory)
   }
 
   async verify(onRead: (bytes: number) => Promise<void>): Promise<void> {
