@@ -35,8 +35,9 @@ export interface DiskFile {
    */
   writeNow(bytes: Buffer, position: number): void
   /**
-   * As `write`, but resolves when these bytes are on disk (O_DSYNC). Earlier writes are not
-   * covered. After an error a part may have been written.
+   * As `write`, but resolves when these bytes are on disk (O_DSYNC on Linux, else fdatasync).
+   * Earlier writes are not covered. After an error a part may have been written. A concurrent write
+   * cannot take the report of its failure.
    */
   writeDurably(buffers: readonly Buffer[], position: number): Promise<void>
   /**

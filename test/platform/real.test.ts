@@ -13,7 +13,7 @@ import {
   type ReceiveBuffer,
   type Socket
 } from '../../src/platform/index.ts'
-import { spaceOf } from '../../src/platform/real/realDisk.ts'
+import { spaceOf } from '../../src/platform/real/diskSpace.ts'
 import { orderAddresses } from '../../src/platform/real/realNetwork.ts'
 import { diskSuite } from '../helpers/diskSuite.ts'
 
@@ -29,7 +29,7 @@ t.test('real disk', async t => {
   diskSuite(t, async t => ({ disk: platform.disk, root: t.testdir() }))
 
   t.test('space that the file system keeps back is neither used nor free', async t => {
-    const space = spaceOf({ blocks: 1_000, bfree: 800, bavail: 300, bsize: 4_096 })
+    const space = spaceOf({ blocks: 1_000, bfree: 800, bavail: 300 }, 4_096)
     t.strictSame(space, { totalBytes: 500 * 4_096, freeBytes: 300 * 4_096 }, '200 of 500 are used')
     const { totalBytes, freeBytes } = await platform.disk.space(t.testdir())
     t.ok(freeBytes > 0 && freeBytes <= totalBytes)

@@ -1,7 +1,7 @@
 import fs from 'node:fs'
 import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
-import type { Disk, DiskFile, DiskSpace, FileInfo } from '../disk.ts'
+import type { Disk, DiskFile, FileInfo } from '../disk.ts'
 import { loadNativeCrc32 } from '../files/checksum.ts'
 import { nullIfMissing } from '../files/fileProblem.ts'
 import { makeDirectory } from '../files/makeDirectory.ts'
@@ -9,6 +9,8 @@ import { SPAN_BYTES_MAX, type SpanRead, type SpanResult } from '../files/spans.t
 import type { Logger } from '../logger.ts'
 import { FairSemaphore } from '../time/fairSemaphore.ts'
 import { DirectFile, NoDirectWrites } from './directFile.ts'
+import { diskSpace } from './diskSpace.ts'
+import { DurableDescriptors, FLUSHES_WRITES } from './durableDescriptors.ts'
 import { ReadThreads } from './readThreads.ts'
 
 /** Reads in Node.js' thread pool, which has 8 threads (bin/runserver.sh). Writes get the rest. */
@@ -42,24 +44,10 @@ async function hasBirthTimes(path: string, device: bigint): Promise<boolean> {
   return dirname(path) !== path && hasBirthTimes(dirname(path), device)
 }
 
-/**
- * Reserved blocks (`bfree` - `bavail`) count as neither used nor free; otherwise a disk would seem
- * full too early.
- */
-export function spaceOf(
-  stats: Pick<fs.StatsFs, 'blocks' | 'bfree' | 'bavail' | 'bsize'>
-): DiskSpace {
-  const { blocks, bfree, bavail, bsize } = stats
-  return { totalBytes: (blocks - bfree + bavail) * bsize, freeBytes: bavail * bsize }
-}
-
 class RealFile implements DiskFile {
   readonly path: string
   readonly #descriptor: number
-  /**
-   * Descriptor of the same file with O_DSYNC: writes and syncs with one call in the thread pool.
-   */
-  #durable: Promise<number> | null = null
+  readonly #durable: DurableDescriptors
   /** Opened by the first direct append; resolves to null if that is not supported. */
   #direct: Promise<DirectFile | null> | null = null
   #directDescriptor: number | null = null
@@ -71,6 +59,7 @@ class RealFile implements DiskFile {
   constructor(path: string, descriptor: number) {
     this.path = path
     this.#descriptor = descriptor
+    this.#durable = new DurableDescriptors(path)
   }
 
   read(target: Buffer, offset: number, length: number, position: number): Promise<number> {
@@ -141,8 +130,8 @@ class RealFile implements DiskFile {
   ): Promise<void> {
     if (this.#isDirect && (await this.#wroteDirectly(how, buffers, position))) return
     if (this.#direct !== null) (await this.#direct)?.clearCache()
-    const descriptor = isDurable ? await this.#openDurable() : this.#descriptor
-    await this.#writeAll(descriptor, buffers, position)
+    if (isDurable) await this.#durable.use(own => this.#writeAll(own, buffers, position))
+    else await this.#writeAll(this.#descriptor, buffers, position)
   }
 
   #tracked(write: Promise<void>): Promise<void> {
@@ -150,20 +139,9 @@ class RealFile implements DiskFile {
     return write.finally(() => this.#writes.delete(write))
   }
 
-  #openDurable(): Promise<number> {
-    if (this.#durable === null) {
-      const opened = openDescriptor(this.path, fs.constants.O_WRONLY | fs.constants.O_DSYNC)
-      this.#durable = opened
-      opened.catch(() => {
-        if (this.#durable === opened) this.#durable = null
-      })
-    }
-    return this.#durable
-  }
-
   async #openDirect(): Promise<DirectFile | null> {
     const { O_WRONLY, O_DSYNC, O_DIRECT } = fs.constants
-    if (O_DIRECT === undefined) return null // not Linux
+    if (!FLUSHES_WRITES) return null
     try {
       this.#directDescriptor = await openDescriptor(this.path, O_WRONLY | O_DSYNC | O_DIRECT)
     } catch (error) {
@@ -229,9 +207,7 @@ class RealFile implements DiskFile {
 
   async close(): Promise<void> {
     const closeDescriptor = promisify(fs.close)
-    const durable = this.#durable
-    this.#durable = null
-    if (durable !== null) await durable.then(closeDescriptor, () => {})
+    await this.#durable.close()
     if (this.#directDescriptor !== null) await closeDescriptor(this.#directDescriptor)
     this.#isClosed = true
     await closeDescriptor(this.#descriptor)
@@ -350,10 +326,7 @@ export const realDisk: Disk = {
 
   syncDirectory,
 
-  async space(path): Promise<DiskSpace> {
-    const stats = await fs.promises.statfs(path)
-    return { ...spaceOf(stats), ...(stats.files > 0 ? { freeInodes: stats.ffree } : {}) }
-  },
+  space: diskSpace,
 
   async identity(path): Promise<string> {
     try {

@@ -358,7 +358,7 @@ export class Preallocator {
 
   /**
    * A failure costs only speed and the reserve. If the disk is broken, the log's own writes will
-   * show it.
+   * show it: the zeros cannot take their error (see `DiskFile.writeDurably`).
    */
   async #failed(error: Error): Promise<void> {
     this.#logFailure(error)
