@@ -33,7 +33,8 @@ const MODULES = {
       'tagsCode.ts'
     ],
     layers: [
-      ...['database', 'storeOwner.ts', 'storeLock.ts', 'state', 'queues', 'keys', 'pages'],
+      ...['database', 'migrations', 'storeOwner.ts', 'storeLock.ts', 'state'],
+      ...['queues', 'keys', 'pages'],
       ...['values', 'metadata', 'epochs', 'locks'],
       ...['tables', 'applied.ts', 'listeners.ts', 'featureLevel.ts'],
       ...['read', 'append', 'machine.ts', 'context.ts', 'checkpoint', 'repair', 'tieredService.ts'],

@@ -1,7 +1,6 @@
 // tier: fast
 /** The store of the last release, filled by `fillRelease.ts`, is opened by this version. */
-import { hash } from 'node:crypto'
-import { readdirSync, readFileSync } from 'node:fs'
+import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { runMqadmin } from '../../src/admin/index.ts'
@@ -76,19 +75,3 @@ t.test('a new group starts at the highest feature level', async t => {
   await serving(broker)
   t.equal(broker.store.featureLevel.current, FEATURE_LEVEL_MAX)
 })
-
-t.test(
-  'the store of an older version is refused with the way forward, and keeps its log',
-  async t => {
-    const directory = t.testdir()
-    unpack(join(FOLDER, 'unsupported-0.3.0.tgz'), directory)
-    const root = join(directory, 'store')
-    const digests = (): string[] =>
-      readdirSync(root, { recursive: true, withFileTypes: true })
-        .filter(entry => entry.isFile() && !/\/(?:state|lock)$|store$/.test(entry.parentPath))
-        .map(({ parentPath, name }) => hash('sha1', readFileSync(join(parentPath, name))) + name)
-    const before = digests()
-    await t.rejects(startBroker(t, { storePathRootDir: root }), /start it once with 0\.5\.0/)
-    t.strictSame(digests(), before)
-  }
-)

@@ -26,16 +26,16 @@ async function dumped(meta: Partial<MetaRecord>, sizes: readonly number[] = [1])
   return { memory, trace, disk, records, saved: await dumpState(disk, state, 'dump') }
 }
 
-t.test('a dump of an older version is rejected with the way forward', async t => {
+t.test('a dump of a newer version is rejected with the way forward', async t => {
   const { memory, disk, saved } = await dumped({})
   const bytes = Buffer.from(memory.contents('dump'))
   t.strictSame(saved, { index: 9, bytes: bytes.length, crc: crc32(bytes) })
   await t.resolves(loadState(disk, new MemoryState(), INSTALL, 'boot'))
-  bytes.writeUInt32BE(4, 4)
+  bytes.writeUInt32BE(6, 4)
   await disk.writeFileAtomic('dump', bytes)
   await t.rejects(
     loadState(disk, new MemoryState(), INSTALL, 'boot'),
-    /older .*restore it with 0\.5/
+    /newer version .*start the newer version/
   )
   await t.rejects(dumped({ queuesIndex: 3 }), /being rebuilt/)
 })

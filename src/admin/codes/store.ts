@@ -301,5 +301,11 @@ export const storeCodes: LogCodes = {
     summary: 'A single broker has trimmed its log without a snapshot of its state.',
     remedy:
       'See the error, and take a backup: until the next trim, only that can replace a damaged state.'
+  },
+  LMQ2090: {
+    level: 'error',
+    summary:
+      'A backup of an early 0.1.0 was restored. Its messages are verified, but its checksum covers only a part of its state.',
+    remedy: 'Check the settings of topics and groups, the users and the consumer offsets.'
   }
 }

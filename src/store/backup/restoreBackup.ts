@@ -29,6 +29,7 @@ import { assertNoStore } from '../storeOwner.ts'
 import type { BackupPoint } from './backupFiles.ts'
 import { pointsFrom, readIfIntact, readManifest, readPoints } from './backupPoints.ts'
 import type { BackupTarget } from './backupTarget.ts'
+import { completeCrc } from './partialChecksum.ts'
 import { StoredBytes } from './storedBytes.ts'
 
 /** Allows for the queues and the key index, which need less than this. */
@@ -216,7 +217,8 @@ function endingWith(whole: Manifest, end: LogEnd | null, at: number): Manifest {
  * Restores into an empty directory, verifying every entry. It can be repeated after an
  * interruption. Rejects if the directory contains a store, or if the disk lacks space.
  */
-export async function restoreBackup(options: RestoreBackupOptions): Promise<NewGroup> {
+export async function restoreBackup(requested: RestoreBackupOptions): Promise<NewGroup> {
+  const options = { ...requested, plan: await withVerifiableState(requested) }
   const { platform, directory, logger, selfId, raftAddress, plan } = options
   const { disk, clock, random } = platform
   const { manifest } = plan
@@ -260,6 +262,25 @@ export async function restoreBackup(options: RestoreBackupOptions): Promise<NewG
     progress: (index, last) => options.progress('queues', percentOf(index, last))
   })
   return group
+}
+
+/** Returns the plan, adapted if the backup's checksum covers only a part of its state. */
+async function withVerifiableState({
+  target,
+  plan,
+  logger
+}: RestoreBackupOptions): Promise<BackupPlan> {
+  const { manifest, base } = plan
+  if (base === null) return plan
+  const state = await StoredBytes.ofState(target, base, manifest.stateBytes)
+  const stateCrc = await completeCrc(state, manifest)
+  if (stateCrc === null) return plan
+  // Every entry has a checksum, so a complete log yields a state that is fully verified.
+  if (manifest.start.index === 0) return { ...plan, manifest: withoutState(manifest), base: null }
+  logger.error(
+    "LMQ2090: The backup's checksum covers only a part of its state; check topics, groups and offsets after the restore"
+  )
+  return { ...plan, manifest: { ...manifest, stateCrc } }
 }
 
 /** Returns a reader of the backup's files, by their names in the snapshot. */

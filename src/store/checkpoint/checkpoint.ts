@@ -21,10 +21,11 @@ import {
 import type { StoreContext } from '../context.ts'
 import type { KeyValueChange } from '../database/keyValueStore.ts'
 import { encodeQueue, queueKey } from '../database/tablesCodec.ts'
+import { STATE_VERSION } from '../migrations/stateVersions.ts'
 import { type ConsumeQueue, UNIT_BYTES } from '../queues/consumeQueue.ts'
 import { type MergedChanges, Pressure } from '../state/table.ts'
 import { unsavedRecords } from '../tables/tables.ts'
-import { encodeMeta, META_VERSION, type MetaRecord } from './metaRecord.ts'
+import { encodeMeta, type MetaRecord } from './metaRecord.ts'
 
 const SYNC_INTERVAL_MS = 10_000
 const DURABLE_POLL_MS = 10
@@ -367,7 +368,7 @@ export class Checkpoints {
     const ends = queues.map(queue => queue.maxOffset)
     for (const queue of queues) queue.changed = false
     const meta: MetaRecord = {
-      version: META_VERSION,
+      version: STATE_VERSION,
       light: tables.light.isOn,
       history: tables.tiered.isOn,
       appliedIndex: machine.tablesIndex,

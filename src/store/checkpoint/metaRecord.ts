@@ -1,9 +1,8 @@
 import type { KeyValueChange } from '../database/keyValueStore.ts'
 import { RecordKind } from '../database/tablesCodec.ts'
+import { migrateMeta } from '../migrations/stateVersions.ts'
 import type { DataVersion } from '../state/types.ts'
 import type { StoredAt } from '../storeClock.ts'
-
-export const META_VERSION = 4
 
 /** The only record of kind M. */
 export interface MetaRecord {
@@ -43,10 +42,10 @@ export function encodeMeta(meta: MetaRecord): KeyValueChange {
   return { key: Buffer.from(RecordKind.meta), value: Buffer.from(JSON.stringify(meta)) }
 }
 
-/** Explains why a layout cannot be read. `way` is the remedy for an older one. */
-export function versionMismatch(name: string, found: number, own: number, way: string): string {
-  const layouts = `(layout ${found}, this one supports ${own})`
-  return found < own
-    ? `the ${name} was written by an older version ${layouts}: ${way}`
-    : `the ${name} was written by a newer version ${layouts}: start the newer version`
+/**
+ * Returns the record in the current format, whichever release wrote it.
+ * @throws StateOpenError if a newer version wrote it.
+ */
+export function decodeMeta(value: Buffer): MetaRecord {
+  return migrateMeta(JSON.parse(value.toString('utf8'))) as MetaRecord
 }

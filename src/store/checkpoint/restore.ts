@@ -6,14 +6,14 @@
 import { join } from 'node:path'
 import type { Disk, Logger } from '../../platform/index.ts'
 import { compareText, getInt64 } from '../../protocol/index.ts'
-import { deleteRange, type KeyValueStore, StateOpenError } from '../database/keyValueStore.ts'
+import { deleteRange, type KeyValueStore } from '../database/keyValueStore.ts'
 import { decodeQueue, kindRange, RecordKind, type ScrubRecord } from '../database/tablesCodec.ts'
 import type { RunRecord } from '../keys/indexRun.ts'
 import type { QueueEnd, RestoredIndexes } from '../machine.ts'
 import type { QueueTable } from '../queues/queueTable.ts'
 import type { RecordType } from '../state/table.ts'
 import { MESSAGE_FEATURES, RECORD_TYPES, type Tables } from '../tables/tables.ts'
-import { META_VERSION, type MetaRecord, versionMismatch } from './metaRecord.ts'
+import { decodeMeta } from './metaRecord.ts'
 
 /** Directories of the files that are derived from the log. */
 export const DERIVED_NAMES: ReadonlySet<string> = new Set(['consumequeue', 'index', 'pages'])
@@ -62,7 +62,9 @@ export async function restore(
   bootId: string,
   logger: Logger
 ): Promise<Restored> {
-  let meta: MetaRecord | null = null
+  // It is read first, because the records of a newer version may not be decodable.
+  const [metaValue] = await state.getMany([Buffer.from(RecordKind.meta)])
+  const meta = metaValue === undefined ? null : decodeMeta(metaValue)
   const runs: RunRecord[] = []
   let scrub: ScrubRecord | null = null
   let keysSaved = 0
@@ -71,10 +73,10 @@ export async function restore(
   for await (const block of startRecords(state)) {
     for (const [key, value] of block) {
       const kind = String.fromCharCode(key[0]!)
-      // The meta record comes before these kinds. Without it they are leftovers, deleted below.
+      // Without a meta record, these kinds are leftovers, which are deleted below.
       if (meta === null && CUMULATIVE_KINDS.includes(kind)) continue
-      if (kind === RecordKind.meta) meta = JSON.parse(value.toString('utf8')) as MetaRecord
-      else if (kind === RecordKind.queue) queueRecords.push(decodeQueue(key, value))
+      if (kind === RecordKind.meta) continue
+      if (kind === RecordKind.queue) queueRecords.push(decodeQueue(key, value))
       else if (kind === RecordKind.run) runs.push(JSON.parse(value.toString('utf8')) as RunRecord)
       else if (kind === RecordKind.scrub) scrub = JSON.parse(value.toString('utf8')) as ScrubRecord
       else if (kind === RecordKind.keysSaved) keysSaved = getInt64(value, 0)
@@ -100,9 +102,6 @@ export async function restore(
       isNew: true
     }
   }
-  const way = 'start it once with 0.5.0, and stop that normally'
-  if (meta.version !== META_VERSION)
-    throw new StateOpenError(versionMismatch('state database', meta.version, META_VERSION, way))
   Object.assign(tables.topicsVersion, meta.topicsVersion)
   Object.assign(tables.groupsVersion, meta.groupsVersion)
   tables.trim = meta.trim

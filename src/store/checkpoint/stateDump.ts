@@ -4,7 +4,7 @@
  * record. Integers are big-endian:
  *
  *    0  u32  magic
- *    4  u32  version      5
+ *    4  u32  version      see migrations/snapshotVersions.ts
  *    8       records      u32 length of the key · u32 length of the value · key · value
  *       u32  0xffffffff   the end
  *       u64  number of records
@@ -20,12 +20,15 @@ import type { Disk, DiskFile } from '../../platform/index.ts'
 import type { PendingInstall, SavedState } from '../../raft/index.ts'
 import type { KeyValueChange, KeyValueStore } from '../database/keyValueStore.ts'
 import { decodeQueue, encodeNumber, encodeQueue, RecordKind } from '../database/tablesCodec.ts'
-import { encodeMeta, type MetaRecord, versionMismatch } from './metaRecord.ts'
+import { assertKnownSnapshot, SNAPSHOT_VERSION } from '../migrations/snapshotVersions.ts'
+import { decodeMeta, encodeMeta, type MetaRecord } from './metaRecord.ts'
 import { FIRST_KEY, LAST_KEY } from './restore.ts'
 
 const MAGIC = 0x4c4d5153
-const VERSION = 5
-const HEADER_BYTES = 8
+/** Size of the magic and the version. */
+export const HEADER_BYTES = 8
+/** Size of the two lengths before a record. */
+export const LENGTHS_BYTES = 8
 const END = 0xffff_ffff
 const END_BYTES = 12
 const BLOCK_BYTES = 1024 * 1024
@@ -89,7 +92,7 @@ export async function dumpState(
     const output = new Output(file)
     const head = Buffer.alloc(HEADER_BYTES)
     head.writeUInt32BE(MAGIC, 0)
-    head.writeUInt32BE(VERSION, 4)
+    head.writeUInt32BE(SNAPSHOT_VERSION, 4)
     await output.add(head)
     let meta: MetaRecord | null = null
     let records = 0
@@ -98,8 +101,8 @@ export async function dumpState(
       for (const [key, value] of block) {
         const kind = String.fromCharCode(key[0]!)
         if (NODE_LOCAL_KINDS.has(kind)) continue
-        if (kind === RecordKind.meta) meta = JSON.parse(value.toString('utf8')) as MetaRecord
-        const lengths = Buffer.alloc(8)
+        if (kind === RecordKind.meta) meta = decodeMeta(value)
+        const lengths = Buffer.alloc(LENGTHS_BYTES)
         lengths.writeUInt32BE(key.length, 0)
         lengths.writeUInt32BE(value.length, 4)
         await output.add(lengths)
@@ -141,7 +144,7 @@ export async function loadState(
     const lacksTiered = (): boolean => meta?.history === true && install.firstPosition > 0
     for await (const { key, value } of recordsOf(file)) {
       const kind = String.fromCharCode(key[0]!)
-      if (kind === RecordKind.meta) meta = JSON.parse(value.toString('utf8')) as MetaRecord
+      if (kind === RecordKind.meta) meta = decodeMeta(value)
       else if (kind === RecordKind.queue) changes.push(endOfQueue(key, value, lacksTiered()))
       else changes.push({ key, value })
       bytes += key.length + value.length
@@ -194,14 +197,16 @@ function endOfQueue(key: Buffer, value: Buffer, lacksTiered: boolean): KeyValueC
   })
 }
 
-async function* recordsOf(file: DiskFile): AsyncGenerator<{ key: Buffer; value: Buffer }> {
+type ReadableFile = Pick<DiskFile, 'path' | 'read'>
+
+/** Yields the records of a dump. Rejects if it is incomplete, damaged or of a newer version. */
+export async function* recordsOf(
+  file: ReadableFile
+): AsyncGenerator<{ key: Buffer; value: Buffer }> {
   const input = new Input(file)
   const head = await input.take(HEADER_BYTES)
   if (head.readUInt32BE(0) !== MAGIC) throw new Error(`${file.path} is not a snapshot state file`)
-  const version = head.readUInt32BE(4)
-  // Only a backup or a restore point can be older, because no such member is admitted.
-  if (version !== VERSION)
-    throw new Error(versionMismatch('snapshot', version, VERSION, 'restore it with 0.5.0'))
+  assertKnownSnapshot(head.readUInt32BE(4))
   for (let records = 0; ; records++) {
     const first = (await input.take(4)).readUInt32BE(0)
     if (first === END) {
@@ -219,12 +224,12 @@ async function* recordsOf(file: DiskFile): AsyncGenerator<{ key: Buffer; value: 
 
 /** Reads sequentially in blocks. */
 class Input {
-  readonly #file: DiskFile
+  readonly #file: ReadableFile
   #window: Buffer = Buffer.alloc(0)
   #at = 0
   #position = 0
 
-  constructor(file: DiskFile) {
+  constructor(file: ReadableFile) {
     this.#file = file
   }
 

@@ -16,7 +16,7 @@ t.test('a hard state of another layout is rejected with the way forward', async 
   const disk = memory.mount()
   const open = (): Promise<HardStateFile> => HardStateFile.open(disk, new FakeClock(), DIRECTORY)
   for (const [version, message] of [
-    [2, /older version .* start it once with 0\.3\.0/],
+    [2, /before the first release/],
     [4, /newer version .* start the newer version/]
   ] as const) {
     const slots = await SlotFile.open(disk, DIRECTORY, SLOTS)

@@ -96,9 +96,11 @@ function decode(payload: Buffer): StoredState {
   const r = new PayloadReader(payload)
   const version = r.number()
   if (version !== PAYLOAD_VERSION) {
-    const isOlder = version < PAYLOAD_VERSION
+    const layouts = `(layout ${version}, this one supports ${PAYLOAD_VERSION})`
     throw new UnusableLogError(
-      `the log was written by ${isOlder ? 'an older' : 'a newer'} version (layout ${version}, this one supports ${PAYLOAD_VERSION}): ${isOlder ? 'start it once with 0.3.0, and then with 0.5.0' : 'start the newer version'}`
+      version > PAYLOAD_VERSION
+        ? `the log was written by a newer version ${layouts}: start the newer version`
+        : `the log was written by a build from before the first release ${layouts}: use an empty directory`
     )
   }
   const segmentBytes = r.number()
