@@ -1,5 +1,19 @@
-import { z } from 'zod'
-import { gatewaySettingsSchema, parseSettings, portSetting } from '../gateway/index.ts'
+import {
+  type GatewaySettings,
+  gatewayKeys,
+  gatewaySettingsOf,
+  itemsOf,
+  portKey
+} from '../gateway/index.ts'
+import {
+  ConfigError,
+  intKey,
+  type Keys,
+  parseKeys,
+  readSettings,
+  stringKey,
+  type ValuesOf
+} from '../protocol/index.ts'
 import { addressOf } from './addresses.ts'
 
 const ADDRESS = /^(.+):(\d+)$/
@@ -7,68 +21,69 @@ const ADDRESS = /^(.+):(\d+)$/
 const PAUSES_KEY_PREFIX = 'redeliveryPausesMs.'
 const DAY_MS = 86_400_000
 
-const pauses = z
-  .string()
-  .transform(text => text.split(',').map(Number))
-  .pipe(z.array(z.number().int().min(0).max(DAY_MS)))
-
 /** Keys of `conf/amqp.conf`. */
-const settingsSchema = gatewaySettingsSchema.extend({
-  /** Accepts connections with and without TLS. */
-  amqpPort: portSetting.default(5_672),
-  /** Largest message in bytes. */
-  messageBytesMax: z.coerce
-    .number()
-    .int()
-    .min(1_024)
-    .max(0x7fff_ffff)
-    .default(4 * 1024 * 1024),
-  /** Delays after the first, second, … failed delivery; the last one applies to all later ones. */
-  redeliveryPausesMs: pauses.default([0, 1_000, 2_000, 4_000, 8_000, 15_000, 30_000, 60_000]),
-  /**
-   * Gateways that are advertised to clients with a `failover:` URL: `HOST:PORT`, separated by
-   * commas.
-   */
-  gateways: z
-    .string()
-    .default('')
-    .transform((text, context) =>
-      text
-        .split(',')
-        .filter(each => each !== '')
-        .map(each => {
-          const [, host, portText] = ADDRESS.exec(each.trim()) ?? []
-          if (host === undefined)
-            context.addIssue({ code: 'custom', message: `${each} is not HOST:PORT` })
-          return { host: host ?? '', port: Number(portText) }
-        })
-    )
-})
+export const amqpKeys = {
+  ...gatewayKeys,
+  amqpPort: portKey(5_672, 'Accepts connections with and without TLS.'),
+  messageBytesMax: intKey(4 * 1024 * 1024, 'start', 'Largest message in bytes.', 1_024),
+  redeliveryPausesMs: stringKey(
+    '0,1000,2000,4000,8000,15000,30000,60000',
+    'start',
+    'Delays after the first, second, … failed delivery; the last one applies to all later ones.'
+  ),
+  gateways: stringKey(
+    '',
+    'start',
+    'Gateways that are advertised to clients with a failover: URL, as HOST:PORT, separated by commas.'
+  )
+} as const satisfies Keys
 
-export type AmqpSettings = z.output<typeof settingsSchema> & {
-  /** Replaces `redeliveryPausesMs`, by RocketMQ topic. */
-  readonly pausesMsByTopic: ReadonlyMap<string, readonly number[]>
-}
+export type AmqpSettings = GatewaySettings &
+  Omit<ValuesOf<typeof amqpKeys>, keyof GatewaySettings | 'redeliveryPausesMs' | 'gateways'> & {
+    readonly redeliveryPausesMs: readonly number[]
+    readonly gateways: readonly { readonly host: string; readonly port: number }[]
+    /** Replaces `redeliveryPausesMs`, by RocketMQ topic. */
+    readonly pausesMsByTopic: ReadonlyMap<string, readonly number[]>
+  }
 
-/** Parses the file. Throws an Error for an invalid value. */
+/**
+ * Parses the file.
+ * @throws ConfigError for invalid lines or values.
+ */
 export function parseAmqpSettings(text: string): {
   settings: AmqpSettings
   /** Keys without an effect. */
   ignored: readonly string[]
 } {
-  const { settings, others } = parseSettings(settingsSchema, text)
+  const entries = readSettings(text, amqpKeys)
+  const parsed = parseKeys(entries, amqpKeys)
+  const { values, unknown } = parsed
   const pausesMsByTopic = new Map<string, readonly number[]>()
-  const ignored: string[] = []
-  for (const [key, value] of others) {
-    if (!key.startsWith(PAUSES_KEY_PREFIX)) {
-      ignored.push(key)
-      continue
-    }
+  for (const key of unknown.filter(name => name.startsWith(PAUSES_KEY_PREFIX))) {
     const address = addressOf(key.slice(PAUSES_KEY_PREFIX.length), null)
-    if (typeof address === 'string') throw new Error(`${key}: ${address}`)
-    const own = pauses.safeParse(value)
-    if (!own.success) throw new Error(`${key}: ${own.error.issues[0]?.message}`)
-    pausesMsByTopic.set(address.rocketTopic, own.data)
+    if (typeof address === 'string') throw new ConfigError([`${key}: ${address}`])
+    pausesMsByTopic.set(address.rocketTopic, pausesOf(key, entries.get(key)!))
   }
-  return { settings: { ...settings, pausesMsByTopic }, ignored }
+  const settings = {
+    ...values,
+    ...gatewaySettingsOf(parsed),
+    redeliveryPausesMs: pausesOf('redeliveryPausesMs', values.redeliveryPausesMs),
+    gateways: itemsOf(values.gateways).map(gatewayOf),
+    pausesMsByTopic
+  }
+  return { settings, ignored: unknown.filter(name => !name.startsWith(PAUSES_KEY_PREFIX)) }
+}
+
+function pausesOf(key: string, text: string): number[] {
+  const pauses = text.split(',').map(Number)
+  if (pauses.every(ms => Number.isInteger(ms) && ms >= 0 && ms <= DAY_MS)) return pauses
+  throw new ConfigError([
+    `${key} = ${text}: use whole numbers from 0 to ${DAY_MS}, separated by commas`
+  ])
+}
+
+function gatewayOf(address: string): { host: string; port: number } {
+  const [, host, port] = ADDRESS.exec(address) ?? []
+  if (host === undefined) throw new ConfigError([`gateways: ${address} is not HOST:PORT`])
+  return { host, port: Number(port) }
 }

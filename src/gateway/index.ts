@@ -3,7 +3,7 @@
  * parts:
  *
  *   to                                 use
- *   start, listen, stop                Engine; its settings extend `gatewaySettingsSchema`
+ *   start, listen, stop                Engine; its keys extend `gatewayKeys`
  *   authorize a client                 Engine.check, GrantedPermissions for each connection
  *   limit connections, apply quotas    Engine.admission, a ClientQuota for each account
  *   make a request for a client        Engine.backend.actingFor(user)
@@ -49,7 +49,13 @@ export { pullAgain, ReadingOrigin, Tails } from './readingOrigin.ts'
 export type { StoreRejection } from './rejections.ts'
 export { type Added, type FollowedTopic, Routes } from './routes.ts'
 export { SessionShares } from './sessionShares.ts'
-export { gatewaySettingsSchema, parseSettings, portSetting, validated } from './settings.ts'
+export {
+  type GatewaySettings,
+  gatewayKeys,
+  gatewaySettingsOf,
+  itemsOf,
+  portKey
+} from './settings.ts'
 export {
   type AtomicBatch,
   type DedupMode,

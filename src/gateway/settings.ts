@@ -1,47 +1,73 @@
-import { z } from 'zod'
-import { parsePropertiesFile } from '../protocol/index.ts'
+import {
+  intKey,
+  type Keys,
+  type ParsedKeys,
+  passwordKey,
+  protecting,
+  stringKey
+} from '../protocol/index.ts'
 
-/** Port 0 is any free one. */
-export const portSetting = z.coerce.number().int().min(0).max(65_535)
-
-/** Settings that every gateway has. */
-export const gatewaySettingsSchema = z.object({
-  /** Name servers, separated by ";". The option `-n` takes precedence. Default: `NAMESRV_ADDR`. */
-  namesrvAddr: z.string().optional(),
-  /** The cluster to serve, if several share the name servers. Default: that of the own account. */
-  rocketMQClusterName: z.string().optional(),
-  /** Address to listen on; empty for all. */
-  bindAddress: z.string().default(''),
-  /** The gateway's own account, if brokers require one; clients are then authenticated too. */
-  accessKey: z.string().optional(),
-  /** Secret of `accessKey`. */
-  secretKey: z.string().optional(),
-  /** The secret that `secretKey` replaces, while other gateways still have it. */
-  previousSecretKey: z.string().optional()
-})
-
-export type GatewaySettings = z.output<typeof gatewaySettingsSchema>
-
-/**
- * Parses a gateway's configuration file. `others` contains the entries that the schema does not
- * define. Throws for an invalid value.
- */
-export function parseSettings<Schema extends z.ZodObject>(
-  schema: Schema,
-  text: string
-): { settings: z.output<Schema>; others: readonly (readonly [string, string])[] } {
-  const { entries } = parsePropertiesFile(text)
-  const others = [...entries].filter(([key]) => !Object.hasOwn(schema.shape, key))
-  return { settings: validated(schema, Object.fromEntries(entries)), others }
+/** A port to listen on; 0 is any free one. */
+export function portKey(port: number, doc: string) {
+  return intKey(port, 'start', doc, 0, 65_535)
 }
 
-/** Returns the settings with their defaults. Throws an Error that names the first invalid key. */
-export function validated<Schema extends z.ZodType>(
-  schema: Schema,
-  raw: unknown
-): z.output<Schema> {
-  const read = schema.safeParse(raw)
-  if (read.success) return read.data
-  const [issue] = read.error.issues
-  throw new Error(`${issue?.path.join('.') || 'it'}: ${issue?.message}`)
+/** Keys that every gateway has. */
+export const gatewayKeys = {
+  namesrvAddr: stringKey(
+    '',
+    'start',
+    'Name servers, separated by ";". The option -n takes precedence. Default: NAMESRV_ADDR.'
+  ),
+  rocketMQClusterName: stringKey(
+    '',
+    'start',
+    'The cluster to serve, if several share the name servers. Default: that of the own account.'
+  ),
+  bindAddress: protecting(stringKey('', 'start', 'Address to listen on; empty for all.')),
+  accessKey: protecting(
+    stringKey(
+      '',
+      'start',
+      'The gateway’s own account, if brokers require one; clients are then authenticated too.'
+    )
+  ),
+  secretKey: passwordKey('start', 'Secret of accessKey.'),
+  previousSecretKey: passwordKey(
+    'start',
+    'The secret that secretKey replaces, while other gateways still have it.'
+  )
+} as const satisfies Keys
+
+/** The values of `gatewayKeys`; undefined for those that are not set. */
+export interface GatewaySettings {
+  readonly namesrvAddr?: string | undefined
+  readonly rocketMQClusterName?: string | undefined
+  readonly bindAddress: string
+  readonly accessKey?: string | undefined
+  readonly secretKey?: string | undefined
+  readonly previousSecretKey?: string | undefined
+}
+
+/** Returns the settings that every gateway has, from its parsed file. */
+export function gatewaySettingsOf({
+  values,
+  given
+}: ParsedKeys<typeof gatewayKeys>): GatewaySettings {
+  return {
+    namesrvAddr: given('namesrvAddr'),
+    rocketMQClusterName: given('rocketMQClusterName'),
+    bindAddress: values.bindAddress,
+    accessKey: given('accessKey'),
+    secretKey: given('secretKey'),
+    previousSecretKey: given('previousSecretKey')
+  }
+}
+
+/** Returns the items of a value that is separated by commas, without the spaces around them. */
+export function itemsOf(text: string): string[] {
+  return text
+    .split(',')
+    .map(item => item.trim())
+    .filter(item => item !== '')
 }

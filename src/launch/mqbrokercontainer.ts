@@ -2,16 +2,19 @@ import { Command } from 'commander'
 import { OperatorsGate } from '../access/index.ts'
 import { reasonOf, useReadThreads, withMemoryBudget } from '../platform/index.ts'
 import {
+  ascii,
   ConfigError,
   initialUsers,
-  type KeySpec,
+  type Keys,
   nettyKeys,
   parseEntries,
-  parsePropertiesFile,
+  passwordKey,
+  pathKey,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
   response,
+  specIn,
   stringKey,
   typedRequest
 } from '../protocol/index.ts'
@@ -23,6 +26,7 @@ import { main, serve } from './startup/lifetime.ts'
 import { processMemoryBytes } from './startup/memory.ts'
 import { programOptions } from './startup/programOptions.ts'
 import { recordSettingOrigin } from './startup/settingOrigins.ts'
+import { readSettingsFile } from './startup/settingsFiles.ts'
 
 /** RocketMQ's exit status for a rejected start, -3. */
 const START_FAILED = 253
@@ -33,15 +37,13 @@ const STOP_LIMIT_MS = 60_000
 const OWN_MEMORY_BYTES = 64 * 1024 * 1024
 
 /** Keys of `BrokerContainerConfig` and `NettyServerConfig`. */
-const KEYS = new Map<string, KeySpec>(
-  Object.entries({
-    ...nettyKeys,
-    initAuthenticationUser: stringKey('', 'start', 'With this account, requests need one.'),
-    innerClientAuthenticationCredentials: stringKey('', 'start', 'Another account.'),
-    namesrvAddr: stringKey('', 'start', 'Name servers, separated by ";".'),
-    brokerConfigPaths: stringKey('', 'start', 'Config files of its brokers, separated by ":".')
-  })
-)
+const KEYS: Keys = {
+  ...nettyKeys,
+  initAuthenticationUser: passwordKey('start', 'With this account, requests need one.'),
+  innerClientAuthenticationCredentials: ascii(passwordKey('start', 'Another account.')),
+  namesrvAddr: stringKey('', 'start', 'Name servers, separated by ";".'),
+  brokerConfigPaths: pathKey('', 'start', 'Config files of its brokers, separated by ":".')
+}
 
 interface Options {
   configFile?: string
@@ -63,11 +65,8 @@ await main(async () => {
   const platform = await serverPlatform(logger)
   await useReadThreads(new URL('./readThread.js', import.meta.url), logger)
   const { clock, network, disk } = platform
-  const { configFile } = options
-  const text = configFile === undefined ? '' : await disk.readFile(configFile)
-  const { values, unknown } = parseEntries(parsePropertiesFile(text).entries, name =>
-    KEYS.get(name)
-  )
+  const entries = await readSettingsFile(disk, options.configFile, KEYS)
+  const { values, unknown } = parseEntries(entries, name => specIn(KEYS, name))
   for (const key of unknown) logger.warn(`LMQ7012: Unknown key in the configuration: ${key}`)
   const configured = (name: string): string | undefined => values.get(name)?.toString() || undefined
   const nameServers = options.namesrvAddr ?? configured('namesrvAddr') ?? environment.namesrvAddress

@@ -3,7 +3,7 @@ import { lacksAccount, readToolCredentials } from '../admin/index.ts'
 import { parseNameServers } from '../client/index.ts'
 import { openDashboard } from '../dashboard/index.ts'
 import { limitConnectionsByAddress } from '../platform/index.ts'
-import { parsePropertiesFile } from '../protocol/index.ts'
+import { consoleKeys, readConsoleSettings } from './startup/consoleSettings.ts'
 import {
   commandIo,
   localPlatform,
@@ -16,12 +16,8 @@ import { programOptions } from './startup/programOptions.ts'
 import { recordSettingOrigin } from './startup/settingOrigins.ts'
 
 const START_FAILED = 255
-/** Port of RocketMQ's own dashboard 2.x. */
-const PORT = 8082
-const PORT_MAX = 65_535
-const HOST = '127.0.0.1'
-/** Directory of the console's data, below the user's home. */
-const DATA = 'rocketmq-console/data'
+const HOST = consoleKeys['server.address'].default
+const { default: PORT, max: PORT_MAX } = consoleKeys['server.port']
 
 interface Options {
   configFile?: string
@@ -58,30 +54,27 @@ await main(async () => {
     logger,
     environment.unlimitedAddresses
   )
-  const { configFile } = options
-  const text = configFile === undefined ? '' : String(await platform.disk.readFile(configFile))
-  const { entries } = parsePropertiesFile(text)
-  // RocketMQ's dashboard 2.x has a list: one entry for each cluster.
-  const listed = [...entries].filter(
-    ([name, value]) => /^rocketmq\.config\.namesrvAddrs\[\d+\]$/.test(name) && value !== ''
+  const { values, given, listedNameServers, directory } = await readConsoleSettings(
+    platform.disk,
+    options.configFile,
+    environment.userHome
   )
   const single =
     options.namesrvAddr ??
-    (entries.get('rocketmq.config.namesrvAddr') ||
-      (listed.length === 0 ? environment.namesrvAddress : undefined))
-  const nameServers = [...(single ? [single] : []), ...listed.map(([, value]) => value)]
+    given('rocketmq.config.namesrvAddr') ??
+    (listedNameServers.length === 0 ? environment.namesrvAddress : undefined)
+  const nameServers = [...(single ? [single] : []), ...listedNameServers]
   if (nameServers.length === 0)
     throw new Error(
       'No name server is configured: use -n host:port, rocketmq.config.namesrvAddr in the file, or NAMESRV_ADDR.'
     )
-  const accessKey = entries.get('rocketmq.config.accessKey')
-  const secretKey = entries.get('rocketmq.config.secretKey')
+  const accessKey = given('rocketmq.config.accessKey')
+  const secretKey = given('rocketmq.config.secretKey')
   if (!accessKey !== !secretKey)
     logger.warn(
       'LMQ7043: The account in the file is ignored: set both rocketmq.config.accessKey and rocketmq.config.secretKey'
     )
-  const directory = entries.get('rocketmq.config.dataPath') || `${environment.userHome}/${DATA}`
-  const loginRequired = entries.get('rocketmq.config.loginRequired')
+  const loginRequired = given('rocketmq.config.loginRequired')
   if (loginRequired === undefined && (await platform.disk.exists(`${directory}/users.properties`)))
     logger.warn(
       'LMQ7044: The console needs no login, although it has users.properties: set rocketmq.config.loginRequired'
@@ -94,10 +87,10 @@ await main(async () => {
   // console.
   const credentials = (accessKey && secretKey) || !lacksAccount(account) ? account : {}
   logger.info('Account for brokers', { accessKey: credentials.accessKey ?? 'none' })
-  const proxies = entries.get('rocketmq.config.proxyAddr') || undefined
-  const onlyCluster = entries.get('rocketmq.config.clusterName') || undefined
-  const host = options.host ?? (entries.get('server.address') || HOST)
-  const port = options.port ?? parsePort(entries.get('server.port') ?? String(PORT))
+  const proxies = given('rocketmq.config.proxyAddr')
+  const onlyCluster = given('rocketmq.config.clusterName')
+  const host = options.host ?? given('server.address') ?? HOST
+  const port = options.port ?? values['server.port']
   recordSettingOrigin('server.port, or -p', port)
   const { clock } = platform
   const tls = tlsOfEnvironment()
@@ -106,18 +99,18 @@ await main(async () => {
       client: { ...credentials, onlyCluster },
       nameServers,
       platform,
-      tls: { ...tls, connects: tls.connects || entries.get('rocketmq.config.useTLS') === 'true' },
+      tls: { ...tls, connects: tls.connects || values['rocketmq.config.useTLS'] },
       logger,
       auditFiles: logging.lineFiles('audit-console'),
       host,
       port,
       directory,
-      hasLogin: loginRequired === 'true',
-      userHeader: entries.get('rocketmq.config.userHeader') || undefined,
-      addressHeader: entries.get('rocketmq.config.addressHeader') || undefined,
+      hasLogin: loginRequired === true,
+      userHeader: given('rocketmq.config.userHeader'),
+      addressHeader: given('rocketmq.config.addressHeader'),
       proxies: proxies === undefined ? [] : parseNameServers(proxies),
-      prometheus: options.prometheus ?? (entries.get('rocketmq.config.prometheus') || undefined),
-      basePath: options.basePath ?? entries.get('server.servlet.context-path')
+      prometheus: options.prometheus ?? given('rocketmq.config.prometheus'),
+      basePath: options.basePath ?? given('server.servlet.context-path')
     })
     return {
       startupLine: `The dashboard is at http://${host.includes(':') ? `[${host}]` : host}:${dashboard.port}`,

@@ -1,11 +1,11 @@
 import { Command } from 'commander'
-import { NameServer, NamesrvConfig } from '../namesrv/index.ts'
-import { parsePropertiesFile } from '../protocol/index.ts'
+import { defaultKvConfigPath, NameServer, NamesrvConfig, namesrvKeys } from '../namesrv/index.ts'
 import { openLogging, readEnvironment, serverPlatform } from './startup/environment.ts'
 import { main, serve } from './startup/lifetime.ts'
 import { manageMemory, withMemoryPart } from './startup/memory.ts'
 import { programOptions } from './startup/programOptions.ts'
 import { recordSettingOrigin } from './startup/settingOrigins.ts'
+import { readSettingsFile } from './startup/settingsFiles.ts'
 
 /** RocketMQ's exit status for a failed start, -3. */
 const START_FAILED = 253
@@ -30,11 +30,14 @@ await main(async () => {
   const logging = openLogging(environment)
   const logger = logging.logger('namesrv')
   const platform = withMemoryPart(await serverPlatform(logger), 'nameServer')
-  let entries: ReadonlyMap<string, string> = new Map()
-  if (options.configFile !== undefined) {
-    entries = parsePropertiesFile(await platform.disk.readFile(options.configFile)).entries
+  const entries = await readSettingsFile(platform.disk, options.configFile, namesrvKeys, {
+    name: 'kvConfigPath',
+    marker: '',
+    pathOf: value => value ?? defaultKvConfigPath(environment.userHome),
+    formerEncoding: 'latin1'
+  })
+  if (options.configFile !== undefined)
     console.log(`load config properties file OK, ${options.configFile}`)
-  }
   const config = NamesrvConfig.parse(entries, {
     userHome: environment.userHome,
     rocketmqHome: environment.rocketmqHome,

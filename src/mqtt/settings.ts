@@ -1,45 +1,92 @@
-import { z } from 'zod'
-import { gatewaySettingsSchema, parseSettings, portSetting } from '../gateway/index.ts'
+import {
+  type GatewaySettings,
+  gatewayKeys,
+  gatewaySettingsOf,
+  itemsOf,
+  portKey
+} from '../gateway/index.ts'
+import {
+  intKey,
+  type Keys,
+  longKey,
+  parseKeys,
+  protecting,
+  readSettings,
+  stringKey,
+  type ValuesOf
+} from '../protocol/index.ts'
 import { NEVER_SECONDS } from './sessions/session.ts'
 
-const intSetting = (min: number, max: number) => z.coerce.number().int().min(min).max(max)
-
 /** Keys of `conf/mqtt.conf`. */
-const settingsSchema = gatewaySettingsSchema.extend({
-  /** Port for MQTT over TCP. */
-  mqttPort: portSetting.default(1_883),
-  /** Accepts TLS only. The other ports accept both TLS and plaintext. */
-  mqttTlsPort: portSetting.default(8_883),
-  /** Port for MQTT over WebSocket. */
-  mqttWebSocketPort: portSetting.default(8_083),
-  /** Largest packet in bytes. Brokers store messages up to their `maxMessageSize`. */
-  packetBytesMax: intSetting(1_024, 0xfff_ffff).default(4 * 1024 * 1024),
-  /** Number of unacknowledged QoS 1 and 2 messages that a client may send. */
-  receiveMaximum: intSetting(1, 65_535).default(1_000),
-  /**
-   * Topic aliases that a client may send. Paho's clients repeat messages with aliases of their
-   * former connection (paho.mqtt.java 1.2.5), and are rejected again and again.
-   */
-  topicAliasMaximum: intSetting(0, 65_535).default(0),
-  /** Longest keep alive granted to MQTT 5 clients; 0 grants whatever they request. */
-  keepAliveMaxSeconds: intSetting(0, 65_535).default(0),
-  /** Time after which any session ends without a connection. Default: never. */
-  sessionExpiryMaxSeconds: intSetting(0, NEVER_SECONDS).default(NEVER_SECONDS),
-  /** Topic filters that clients may not subscribe to, separated by commas. */
-  forbiddenFilters: z
-    .string()
-    .default('')
-    .transform(text => text.split(',').filter(filter => filter !== ''))
-})
+export const mqttKeys = {
+  ...gatewayKeys,
+  mqttPort: portKey(1_883, 'Port for MQTT over TCP.'),
+  mqttTlsPort: portKey(8_883, 'Accepts TLS only. The other ports accept both TLS and plaintext.'),
+  mqttWebSocketPort: portKey(8_083, 'Port for MQTT over WebSocket.'),
+  packetBytesMax: intKey(
+    4 * 1024 * 1024,
+    'start',
+    'Largest packet in bytes. Brokers store messages up to their maxMessageSize.',
+    1_024,
+    0xfff_ffff
+  ),
+  receiveMaximum: intKey(
+    1_000,
+    'start',
+    'Number of unacknowledged QoS 1 and 2 messages that a client may send.',
+    1,
+    65_535
+  ),
+  topicAliasMaximum: intKey(
+    0,
+    'start',
+    'Topic aliases that a client may send. Paho’s clients repeat messages with aliases of their former connection (paho.mqtt.java 1.2.5), and are rejected again and again.',
+    0,
+    65_535
+  ),
+  keepAliveMaxSeconds: intKey(
+    0,
+    'start',
+    'Longest keep alive granted to MQTT 5 clients; 0 grants whatever they request.',
+    0,
+    65_535
+  ),
+  sessionExpiryMaxSeconds: longKey(
+    NEVER_SECONDS,
+    'start',
+    'Time after which any session ends without a connection. Default: never.',
+    0,
+    NEVER_SECONDS
+  ),
+  forbiddenFilters: protecting({
+    ...stringKey(
+      '',
+      'start',
+      'Topic filters that clients may not subscribe to, separated by commas.'
+    ),
+    holds: 'topicFilters'
+  })
+} as const satisfies Keys
 
-export type MqttSettings = z.output<typeof settingsSchema>
+export type MqttSettings = GatewaySettings &
+  Omit<ValuesOf<typeof mqttKeys>, keyof GatewaySettings | 'forbiddenFilters'> & {
+    readonly forbiddenFilters: readonly string[]
+  }
 
-/** Parses the file. Throws an Error for an invalid value. */
+/**
+ * Parses the file.
+ * @throws ConfigError with all invalid lines or values.
+ */
 export function parseMqttSettings(text: string): {
   settings: MqttSettings
   /** Keys without an effect. */
   ignored: readonly string[]
 } {
-  const { settings, others } = parseSettings(settingsSchema, text)
-  return { settings, ignored: others.map(([key]) => key) }
+  const parsed = parseKeys(readSettings(text, mqttKeys), mqttKeys)
+  const { values, unknown } = parsed
+  const forbiddenFilters = itemsOf(values.forbiddenFilters)
+  return {
+    settings: { ...values, ...gatewaySettingsOf(parsed), forbiddenFilters },
+    ignored: unknown
+  }
 }

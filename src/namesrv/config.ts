@@ -1,4 +1,5 @@
 import {
+  ascii,
   booleanKey,
   ConfigError,
   INITIAL_USER_KEYS,
@@ -12,6 +13,9 @@ import {
   type ParsedConfig,
   parseEntries,
   parseValue,
+  passwordKey,
+  pathKey,
+  protecting,
   stringKey,
   type ValuesOf
 } from '../protocol/index.ts'
@@ -32,23 +36,25 @@ export const namesrvKeys = {
     1,
     86_400
   ),
-  rocketmqHome: stringKey('', 'start', 'Parent of bin and conf.'),
-  kvConfigPath: stringKey('', 'start', 'File of the KV table.'),
-  configStorePath: stringKey('', 'start', 'File to which changed settings are written.'),
-  configBlackList: stringKey(
-    'configBlackList;configStorePath;kvConfigPath',
-    'start',
-    'Keys that may not be changed over the network.'
+  rocketmqHome: pathKey('', 'start', 'Parent of bin and conf.'),
+  kvConfigPath: pathKey('', 'start', 'File of the KV table.'),
+  configStorePath: pathKey('', 'start', 'File to which changed settings are written.'),
+  configBlackList: protecting(
+    stringKey(
+      'configBlackList;configStorePath;kvConfigPath',
+      'start',
+      'Keys that may not be changed over the network.'
+    )
   ),
-  initAuthenticationUser: stringKey(
-    '',
+  initAuthenticationUser: passwordKey(
     'start',
     'If set, changes require an account: {"username":"…","password":"…"}.'
   ),
-  innerClientAuthenticationCredentials: stringKey(
-    '',
-    'start',
-    'A second account, which brokers use to register: {"accessKey":"…","secretKey":"…"}.'
+  innerClientAuthenticationCredentials: ascii(
+    passwordKey(
+      'start',
+      'A second account, which brokers use to register: {"accessKey":"…","secretKey":"…"}.'
+    )
   ),
   productEnvName: stringKey('center', 'none', 'Nothing reads it.'),
   clusterTest: booleanKey(false, 'missing', 'Routes of other environments are not looked up.'),
@@ -108,6 +114,11 @@ export interface NamesrvHome {
   configFile?: string | undefined
 }
 
+/** Returns the file of the KV table for a name server without `kvConfigPath`. */
+export function defaultKvConfigPath(userHome: string): string {
+  return `${userHome}/namesrv/kvConfig.json`
+}
+
 /** Configuration of one name server. `update` changes it at run time. */
 export class NamesrvConfig {
   /** All values by RocketMQ's names, in RocketMQ's units. */
@@ -123,7 +134,7 @@ export class NamesrvConfig {
     this.values = {
       ...Object.fromEntries([...specs].map(([key, spec]) => [key, spec.default])),
       rocketmqHome: home.rocketmqHome,
-      kvConfigPath: `${home.userHome}/namesrv/kvConfig.json`,
+      kvConfigPath: defaultKvConfigPath(home.userHome),
       configStorePath: home.configFile ?? `${home.userHome}/namesrv/namesrv.properties`,
       ...Object.fromEntries(parsed.values)
     } as ValuesOf<typeof namesrvKeys>

@@ -1,2 +1,2 @@
-export { NamesrvConfig } from './config.ts'
+export { defaultKvConfigPath, NamesrvConfig, namesrvKeys } from './config.ts'
 export { NameServer } from './nameServer.ts'

@@ -111,3 +111,5 @@ export interface Disk {
    */
   identity(path: string): Promise<string>
 }
+
+export * from './files/text.ts'

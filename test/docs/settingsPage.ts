@@ -1,14 +1,13 @@
-import { readFileSync } from 'node:fs'
-import { parseAmqpSettings } from '../../src/amqp/settings.ts'
+import { amqpKeys } from '../../src/amqp/settings.ts'
 import { authKeys } from '../../src/broker/config/authKeys.ts'
 import { configKeys } from '../../src/broker/config/index.ts'
 import { ownKeys } from '../../src/broker/config/ownKeys.ts'
 import { popKeys } from '../../src/broker/config/popKeys.ts'
 import { tieredKeys } from '../../src/broker/config/tieredKeys.ts'
-import { parseMqttSettings } from '../../src/mqtt/settings.ts'
+import { mqttKeys } from '../../src/mqtt/settings.ts'
 import { namesrvKeys } from '../../src/namesrv/config.ts'
 import type { KeySpec, Keys } from '../../src/protocol/index.ts'
-import { parseProxySettings } from '../../src/proxy/settings.ts'
+import { proxyKeys } from '../../src/proxy/settings.ts'
 import { code, page, text } from './markdown.ts'
 
 const ROCKETMQ_TIERED_KEY =
@@ -73,7 +72,7 @@ const entriesOf = (keys: Keys, ...effects: KeySpec['effect'][]): Entry[] =>
 function defaultOf(value: unknown): string {
   if (typeof value === 'number' && value >= MIB && value % MIB === 0)
     return `${code(value)} = ${value / MIB} MiB`
-  return code(Array.isArray(value) ? value.join(',') : value)
+  return code(value)
 }
 
 function allowedValues({ values, min = 0, max = INT_MAX }: KeySpec): string {
@@ -107,27 +106,17 @@ function keyList(entries: readonly Entry[]): string {
   }).join('\n')
 }
 
-/** Formats the keys of zod schemas. Their descriptions are their doc comments. */
-function schemaItems(defaults: Readonly<Record<string, unknown>>, ...files: string[]): string {
-  const items = files.flatMap(file => {
-    const schema = /(?:[fF]orm|[sS]chema) = [\w.]+\(\{\n([\s\S]*?)\n\}\)/.exec(
-      readFileSync(file, 'utf8')
-    )?.[1]
-    if (schema === undefined) throw new Error(`${file} has no schema whose name ends in "schema"`)
-    const keys = schema.matchAll(/^(?: {2}\/\*\*((?:(?!\*\/)[\s\S])*)\*\/\n)? {2}(\w+):/gm)
-    return Array.from(keys, ([, comment, name = '']) => {
-      if (comment === undefined) throw new Error(`${file}: add a doc comment to ${name}`)
-      return item(name, defaults[name], [], text(comment.replace(/\n *\*/g, '').trim()))
-    })
-  })
-  return items.join('\n')
+/** Formats the keys of a server that reads all of them at its start. */
+function startItems(keys: Keys): string {
+  return Object.entries(keys)
+    .map(([name, spec]) => item(name, spec.default, [], text(spec.doc) + allowedValues(spec)))
+    .join('\n')
 }
 
 export function settingsPage(): string {
   const effective = entriesOf(configKeys, 'now', 'start', 'first')
   const sectionOf = (name: string): string =>
     Object.entries(SECTIONS).find(([, matches]) => matches(name))?.[0] ?? 'Messages'
-  const gateway = 'src/gateway/settings.ts'
   return page('Settings', 'the key tables of the servers', [
     `This page lists every configuration key. [Configuration](configuration.md) explains how to set them,
 and covers TLS options and environment variables. To print a broker's current values:`,
@@ -144,13 +133,13 @@ key is read only when the store is empty. *LedgerMQ only* marks keys that Rocket
     keyItems(entriesOf(namesrvKeys, 'now', 'start')),
     '## Proxy',
     '`bin/mqproxy` reads these keys from `conf/rmq-proxy.json` at startup.',
-    schemaItems(parseProxySettings('{}').settings, 'src/proxy/settings.ts'),
+    startItems(proxyKeys),
     '## MQTT gateway',
     'The [MQTT gateway](../guides/mqtt.md) reads these keys from `conf/mqtt.conf` at startup.',
-    schemaItems(parseMqttSettings('').settings, gateway, 'src/mqtt/settings.ts'),
+    startItems(mqttKeys),
     '## AMQP gateway',
     'The [AMQP gateway](../guides/jms.md) reads these keys from `conf/amqp.conf` at startup.',
-    schemaItems(parseAmqpSettings('').settings, gateway, 'src/amqp/settings.ts'),
+    startItems(amqpKeys),
     '## Unsupported keys',
     'These RocketMQ keys enable features that LedgerMQ does not have. A broker logs a warning if one of them differs from its default.',
     keyList(entriesOf(configKeys, 'missing')),

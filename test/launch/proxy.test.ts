@@ -77,7 +77,7 @@ t.test('a proxy that cannot start reports why in one sentence', thorough(), asyn
     t.not(status, 0)
     return stderr
   }
-  t.match(await run('-pc', join(root, 'bad'), '-n', 'a:1'), /bad: grpcServerPort: .*number/)
+  t.match(await run('-pc', join(root, 'bad'), '-n', 'a:1'), /bad: grpcServerPort = a: .*number/)
   t.match(await run('-pc', join(root, 'none')), /No name server is configured/)
   t.match(await run('-pc', join(root, 'missing')), /does not exist/)
 })
@@ -90,7 +90,7 @@ t.test('the file of a proxy is read as RocketMQ reads it', async t => {
   t.match(settings, { namesrvAddr: 'a:1', grpcServerPort: 8181, tlsTestModeEnable: false })
   t.strictSame(ignored, ['grpcWorkerLoopNum'])
   const lenient = read(
-    `\uFEFF{ // as fastjson reads it
+    `{ // as fastjson reads it
       'namesrvAddr': 'a:1', /* no cluster */ "rocketMQClusterName": null,
       "innerClientAuthenticationCredentials": " ", "proxyMode": "local", }`
   )

@@ -2,17 +2,17 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { crc32, deflateSync } from 'node:zlib'
 import t from 'tap'
-import { NamesrvConfig } from '../../src/namesrv/index.ts'
+import { NamesrvConfig, namesrvKeys } from '../../src/namesrv/index.ts'
 import { createRealPlatform, type Disk } from '../../src/platform/index.ts'
 import {
   ClusterInfo,
   DataVersion,
   encodePackedRegisterBrokerBody,
   KVTable,
-  parsePropertiesFile,
   RegisterBrokerBody,
   RequestCode,
   ResponseCode,
+  readSettings,
   TopicList,
   TopicRouteData
 } from '../../src/protocol/index.ts'
@@ -784,7 +784,7 @@ t.test("RocketMQ's files start a name server, which reports unsupported settings
     'scanNotActiveBrokerInterval=10',
     'serverWorkerThreads=64'
   ]
-  const { entries } = parsePropertiesFile(lines.join('\n'))
+  const entries = readSettings(lines.join('\n'), namesrvKeys)
   const config = NamesrvConfig.parse(entries, { userHome: '/home/me', rocketmqHome: '' })
   t.match(config.values, {
     orderMessageEnable: true,

@@ -483,11 +483,6 @@ t.test('properties files follow the rules of java.util.Properties', async t => {
       ['u', 'ä\n\t\\']
     ]
   )
-  t.equal(
-    parsePropertiesFile(Buffer.from('k=\xe4', 'latin1')).entries.get('k'),
-    'ä',
-    'bytes are ISO-8859-1'
-  )
   t.strictSame([...parsePropertiesFile(writePropertiesFile(entries)).entries], [...entries])
   const config = new Map([
     ['k', 'a:b=c'],

@@ -1,21 +1,30 @@
-import { booleanKey, type Keys, stringKey } from '../../protocol/index.ts'
+import {
+  ascii,
+  booleanKey,
+  type Keys,
+  passwordKey,
+  protecting,
+  stringKey
+} from '../../protocol/index.ts'
 
 /** Keys of access control: aclEnable of 4.9, AuthConfig of 5.3. */
 export const authKeys = {
-  aclEnable: booleanKey(
-    false,
-    'start',
-    'Clients sign their requests, and may do what conf/plain_acl.yml and conf/acl/*.yml below rocketmqHome allow them.'
+  aclEnable: protecting(
+    booleanKey(
+      false,
+      'start',
+      'Clients sign their requests, and may do what conf/plain_acl.yml and conf/acl/*.yml below rocketmqHome allow them.'
+    )
   ),
-  authenticationEnabled: booleanKey(
-    false,
-    'start',
-    'Clients sign their requests as users created with mqadmin createUser.'
+  authenticationEnabled: protecting(
+    booleanKey(
+      false,
+      'start',
+      'Clients sign their requests as users created with mqadmin createUser.'
+    )
   ),
-  authorizationEnabled: booleanKey(
-    false,
-    'start',
-    'Users may do what the policies of mqadmin createAcl allow them.'
+  authorizationEnabled: protecting(
+    booleanKey(false, 'start', 'Users may do what the policies of mqadmin createAcl allow them.')
   ),
   authenticationWhitelist: stringKey(
     '',
@@ -32,14 +41,14 @@ export const authKeys = {
     'start',
     'A restored broker serves the users of its backup if no other group of its cluster runs.'
   ),
-  initAuthenticationUser: stringKey(
-    '',
+  initAuthenticationUser: passwordKey(
     'start',
     'A super user that is created once, and stays deleted if it is deleted: {"username":"…","password":"…"}.'
   ),
-  innerClientAuthenticationCredentials: stringKey(
-    '',
-    'start',
-    'A second super user: {"accessKey":"…","secretKey":"…"}. The broker signs its requests to name servers and other groups with it.'
+  innerClientAuthenticationCredentials: ascii(
+    passwordKey(
+      'start',
+      'A second super user: {"accessKey":"…","secretKey":"…"}. The broker signs its requests to name servers and other groups with it.'
+    )
   )
 } as const satisfies Keys

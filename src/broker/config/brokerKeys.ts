@@ -6,12 +6,14 @@ import {
   type Keys,
   longKey,
   numberedKey,
+  pathKey,
+  protecting,
   stringKey
 } from '../../protocol/index.ts'
 
 /** Keys of BrokerConfig in 4.9.8, and those of 5.3 that matter here. */
 export const brokerKeys = {
-  rocketmqHome: stringKey('', 'start', 'Installation directory; environment ROCKETMQ_HOME.'),
+  rocketmqHome: pathKey('', 'start', 'Installation directory; environment ROCKETMQ_HOME.'),
   namesrvAddr: stringKey('', 'now', 'Name servers, host:port separated by ";".'),
   brokerIP1: stringKey(
     '',
@@ -237,9 +239,11 @@ export const brokerKeys = {
   metricsLabel: stringKey('', 'start', 'Labels that every metric has: name:value, with commas.'),
   metricsOtelCardinalityLimit: intKey(50_000, 'start', 'Maximum number of series per metric.', 1),
   brokerConfigPath: stringKey('', 'start', 'The file given with -c.'),
-  configBlackList: stringKey(
-    'configBlackList;brokerConfigPath',
-    'start',
-    'Keys that UPDATE_BROKER_CONFIG (25) may not change, separated by ";".'
+  configBlackList: protecting(
+    stringKey(
+      'configBlackList;brokerConfigPath',
+      'start',
+      'Keys that UPDATE_BROKER_CONFIG (25) may not change, separated by ";".'
+    )
   )
 } as const satisfies Keys

@@ -1,4 +1,4 @@
-import { type Disk, Mutex, replaceFile } from '../../platform/index.ts'
+import { type Disk, editText, Mutex, replaceFile } from '../../platform/index.ts'
 import { changePropertiesFile } from '../../protocol/index.ts'
 
 /** The file given with `-c` cannot be read or written. The change itself is in effect. */
@@ -43,9 +43,9 @@ export class ConfigFile {
     if (this.#pending.size === 0) return
     const changes = [...this.#pending]
     try {
-      const text = (await this.#disk.readFile(this.path)).toString('latin1')
-      const changed = changePropertiesFile(text, changes)
-      if (changed !== text) await replaceFile(this.#disk, this.path, Buffer.from(changed, 'latin1'))
+      const bytes = await this.#disk.readFile(this.path)
+      const changed = editText(bytes, text => changePropertiesFile(text, changes))
+      if (!changed.equals(bytes)) await replaceFile(this.#disk, this.path, changed)
     } catch (error) {
       throw new ConfigFileError(this.path, { cause: error })
     }

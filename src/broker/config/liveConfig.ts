@@ -44,19 +44,9 @@ export class ConfigForbiddenError extends Error {
   }
 }
 
-/** Keys whose values are never shown. */
-const SECRET_KEYS: readonly string[] = [
-  'initAuthenticationUser',
-  'innerClientAuthenticationCredentials',
-  'objectStoreAccessKey',
-  'objectStoreSecretKey',
-  'raftPreviousSecret',
-  'raftSecret'
-]
-
 /** Returns a value as tools and logs may show it. */
 export function shownValue(name: string, value: unknown): string {
-  return value !== '' && SECRET_KEYS.includes(name) ? '***' : String(value)
+  return value !== '' && keySpec(name)?.holds === 'secret' ? '***' : String(value)
 }
 
 const ALWAYS_FORBIDDEN = ['brokerConfigPath', 'rocketmqHome', 'configBlackList']
@@ -137,7 +127,10 @@ export class LiveConfig {
    */
   async configured(): Promise<ParsedConfig<ConfigValues> & { readonly pending: string[] }> {
     // A file may be deleted after the start, as temporary ones are.
-    const entries = await this.reread?.().catch(() => null)
+    const entries = await this.reread?.().catch((error: unknown) => {
+      if (error instanceof ConfigError) throw error
+      return null
+    })
     const parsed = entries
       ? parseConfig(entries, this.#defaults)
       : { ...this.#atStart, values: this.values }

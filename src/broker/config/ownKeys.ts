@@ -1,4 +1,15 @@
-import { booleanKey, enumKey, intKey, type Keys, longKey, stringKey } from '../../protocol/index.ts'
+import {
+  ascii,
+  booleanKey,
+  enumKey,
+  intKey,
+  type Keys,
+  longKey,
+  passwordKey,
+  pathKey,
+  protecting,
+  stringKey
+} from '../../protocol/index.ts'
 import { ELECTION_TIMEOUT_MS } from '../../raft/index.ts'
 
 /** Range of `raftElectionTimeoutMillis`. */
@@ -47,10 +58,12 @@ export const ownKeys = {
     'start',
     'Kubernetes: the leader’s pod gets the label ledgermq/leader-of, and members leave when their StatefulSet is scaled down.'
   ),
-  aclPlainFile: stringKey(
-    'conf/plain_acl.yml',
-    'start',
-    'Main file of accounts with aclEnable, below rocketmqHome; -Drocketmq.acl.plain.file of RocketMQ.'
+  aclPlainFile: protecting(
+    pathKey(
+      'conf/plain_acl.yml',
+      'start',
+      'Main file of accounts with aclEnable, below rocketmqHome; -Drocketmq.acl.plain.file of RocketMQ.'
+    )
   ),
   raftElectionTimeoutMillis: intKey(
     ELECTION_TIMEOUT_MS,
@@ -71,30 +84,36 @@ export const ownKeys = {
     'start',
     'A member that its group does not know requests to join, like mqadmin raftAddMember. With no other member in dLegerPeers it finds the group through the name servers.'
   ),
-  siteWitness: stringKey(
-    '',
-    'now',
-    'host:port of a name server that prevents two sites from both accepting writes; the same on all members and slaves (docs/operating/second-site.md).'
+  siteWitness: protecting(
+    stringKey(
+      '',
+      'now',
+      'host:port of a name server that prevents two sites from both accepting writes; the same on all members and slaves (docs/operating/second-site.md).'
+    )
   ),
   appliedClusterSettings: stringKey(
     '',
     'now',
     'Written by the broker: the versions of the settings of its cluster that it has applied (docs/operating/scaling.md).'
   ),
-  raftSecret: stringKey(
-    '',
-    'start',
-    'Shared secret with which the members of the group authenticate each other.'
+  raftSecret: ascii(
+    passwordKey(
+      'start',
+      'Shared secret with which the members of the group authenticate each other.'
+    )
   ),
-  raftPreviousSecret: stringKey(
-    '',
-    'start',
-    'With raftSecret: the secret that it replaces, which stays valid until this key is removed (docs/operating/secrets.md).'
+  raftPreviousSecret: ascii(
+    passwordKey(
+      'start',
+      'With raftSecret: the secret that it replaces, which stays valid until this key is removed (docs/operating/secrets.md).'
+    )
   ),
-  secretsKeyPath: stringKey(
-    '',
-    'start',
-    'File with the keys that encrypt passwords in stores and backups, the same on all members (docs/operating/secrets.md). Empty: they are stored in clear.'
+  secretsKeyPath: protecting(
+    pathKey(
+      '',
+      'start',
+      'File with the keys that encrypt passwords in stores and backups, the same on all members (docs/operating/secrets.md). Empty: they are stored in clear.'
+    )
   ),
   raftSecretRequired: booleanKey(
     true,
@@ -106,16 +125,18 @@ export const ownKeys = {
     'start',
     'With access control: how long a member or slave serves messages without contact to its leader, which may have revoked an account, ms. 0 means no limit.'
   ),
-  raftTlsKeyPath: stringKey(
-    '',
-    'start',
-    'TLS between the members of the group: PEM file with the key of this one; see docs/operating/security.md.'
+  raftTlsKeyPath: protecting(
+    pathKey(
+      '',
+      'start',
+      'TLS between the members of the group: PEM file with the key of this one; see docs/operating/security.md.'
+    )
   ),
-  raftTlsCertPath: stringKey('', 'start', 'PEM file with the certificate for raftTlsKeyPath.'),
-  raftTlsCaPath: stringKey(
-    '',
-    'start',
-    'PEM file with the authorities that sign the members’ certificates.'
+  raftTlsCertPath: protecting(
+    pathKey('', 'start', 'PEM file with the certificate for raftTlsKeyPath.')
+  ),
+  raftTlsCaPath: protecting(
+    pathKey('', 'start', 'PEM file with the authorities that sign the members’ certificates.')
   ),
   raftTlsRequired: booleanKey(
     true,
@@ -249,10 +270,12 @@ export const ownKeys = {
     1_000,
     3_600_000
   ),
-  protectUnconsumedMessages: booleanKey(
-    false,
-    'now',
-    'Protect all consumer groups: full disks reject sends instead of deleting their backlogs (docs/operating/raft.md#protect-a-consumer-group).'
+  protectUnconsumedMessages: protecting(
+    booleanKey(
+      false,
+      'now',
+      'Protect all consumer groups: full disks reject sends instead of deleting their backlogs (docs/operating/raft.md#protect-a-consumer-group).'
+    )
   ),
   maxCompactedBytes: longKey(
     0,

@@ -1,11 +1,19 @@
-import { booleanKey, enumKey, intKey, type Keys, longKey, stringKey } from '../../protocol/index.ts'
+import {
+  ascii,
+  booleanKey,
+  enumKey,
+  intKey,
+  type Keys,
+  longKey,
+  pathKey,
+  protecting,
+  stringKey
+} from '../../protocol/index.ts'
 
 /** Keys of MessageStoreConfig in 4.9.8, and those of 5.3 that matter here. */
 export const storeKeys = {
-  storePathRootDir: stringKey(
-    '',
-    'start',
-    'Root directory of everything that a node stores; default ~/store.'
+  storePathRootDir: protecting(
+    pathKey('', 'start', 'Root directory of everything that a node stores; default ~/store.')
   ),
   storePathCommitLog: stringKey('', 'none', 'The log is stored in {storePathRootDir}/raft.'),
   mappedFileSizeCommitLog: longKey(
@@ -175,7 +183,7 @@ export const storeKeys = {
     'start',
     'This broker is one of the group dLegerGroup, else a group of one.'
   ),
-  dLegerGroup: stringKey('', 'start', 'Name of the Raft group.'),
+  dLegerGroup: ascii(stringKey('', 'start', 'Name of the Raft group.')),
   dLegerPeers: stringKey('', 'start', 'All members: n0-host:port;n1-host:port;…'),
   dLegerSelfId: stringKey('', 'start', 'Which of dLegerPeers this broker is.'),
   preferredLeaderId: stringKey('', 'start', 'Member that leads when it can.'),

@@ -1,18 +1,23 @@
 import {
+  ascii,
   enumKey,
   intKey,
   type Keys,
   longKey,
+  passwordKey,
+  protecting,
   stringKey,
   type ValuesOf
 } from '../../protocol/index.ts'
 
 /** Keys for tiered storage (docs/operating/tiered-storage.md). Five have RocketMQ 5.5's names. */
 export const tieredKeys = {
-  objectStoreBucket: stringKey(
-    '',
-    'start',
-    'Bucket for tiered storage, as name or s3://name/path; the same on all members. none abandons existing tiered storage.'
+  objectStoreBucket: ascii(
+    stringKey(
+      '',
+      'start',
+      'Bucket for tiered storage, as name or s3://name/path; the same on all members. none abandons existing tiered storage.'
+    )
   ),
   objectStoreEndpoint: stringKey(
     '',
@@ -24,12 +29,11 @@ export const tieredKeys = {
     'start',
     'Region of the bucket; empty: AWS_REGION, or us-east-1.'
   ),
-  objectStoreAccessKey: stringKey(
-    '',
+  objectStoreAccessKey: passwordKey(
     'now',
     'Key id for the bucket; empty: the default credential chain of AWS (variables, profile, role).'
   ),
-  objectStoreSecretKey: stringKey('', 'now', 'Secret of objectStoreAccessKey.'),
+  objectStoreSecretKey: passwordKey('now', 'Secret of objectStoreAccessKey.'),
   tieredStoreFileReservedTime: intKey(
     0,
     'now',
@@ -41,15 +45,15 @@ export const tieredKeys = {
     'now',
     'DELETE_CONSUMED is the same as protectUnconsumedMessages=true, and REJECT_SENDS as cleanFileForciblyEnable=false.'
   ),
-  objectStoreEncryption: stringKey(
-    '',
-    'start',
-    'Server-side encryption of new objects: AES256 or aws:kms; empty: the default of the bucket.'
+  objectStoreEncryption: protecting(
+    stringKey(
+      '',
+      'start',
+      'Server-side encryption of new objects: AES256 or aws:kms; empty: the default of the bucket.'
+    )
   ),
-  objectStoreKmsKeyId: stringKey(
-    '',
-    'start',
-    'Key for objectStoreEncryption=aws:kms; empty: the default.'
+  objectStoreKmsKeyId: protecting(
+    stringKey('', 'start', 'Key for objectStoreEncryption=aws:kms; empty: the default.')
   ),
   tieredStoreRestorePointMinutes: intKey(
     60,

@@ -1,5 +1,5 @@
 import { dirname } from 'node:path'
-import type { Disk } from '../../platform/index.ts'
+import { type Disk, decodeText, editText, readText } from '../../platform/index.ts'
 
 /**
  * A configuration file in the state directory, copied from a sample. It may be changed (by
@@ -17,24 +17,29 @@ const ADDRESSES = /(bindAddress|brokerIP1)(?:=|": ")[^\s"]*/g
 
 /** Returns the text to start with: the existing copy, or else the sample. */
 export async function effectiveText(copy: ConfigCopy, disk: Disk): Promise<string> {
+  return decodeText(await effectiveBytes(copy, disk))
+}
+
+async function effectiveBytes(copy: ConfigCopy, disk: Disk): Promise<Buffer> {
   const { file, sampleText } = copy
-  if (!(await disk.exists(file)) || !(await disk.exists(sampleFile(copy)))) return sampleText
-  const copiedFrom = (await disk.readFile(sampleFile(copy))).toString('latin1')
-  const text = (await disk.readFile(file)).toString('latin1')
-  if (copiedFrom === sampleText) return text
+  const sample = Buffer.from(sampleText)
+  if (!(await disk.exists(file)) || !(await disk.exists(sampleFile(copy)))) return sample
+  const copiedFrom = await readText(disk, sampleFile(copy))
+  const bytes = await disk.readFile(file)
+  if (copiedFrom === sampleText) return bytes
   const settings = new Map(Array.from(sampleText.matchAll(ADDRESSES), ([all, key]) => [key, all]))
   const moved = (old: string): string =>
     old.replace(ADDRESSES, (all, key: string) => settings.get(key) ?? all)
-  return moved(copiedFrom) === sampleText ? moved(text) : sampleText
+  return moved(copiedFrom) === sampleText ? editText(bytes, moved) : sample
 }
 
 /** Writes the text to start with. */
 export async function writeCopy(copy: ConfigCopy, disk: Disk): Promise<void> {
-  const text = await effectiveText(copy, disk)
+  const bytes = await effectiveBytes(copy, disk)
   await disk.makeDirectory(dirname(copy.file))
   // With this order, an interrupted run is redone next time.
-  await disk.writeFileAtomic(copy.file, Buffer.from(text, 'latin1'))
-  await disk.writeFileAtomic(sampleFile(copy), Buffer.from(copy.sampleText, 'latin1'))
+  await disk.writeFileAtomic(copy.file, bytes)
+  await disk.writeFileAtomic(sampleFile(copy), Buffer.from(copy.sampleText))
 }
 
 function sampleFile(copy: ConfigCopy): string {

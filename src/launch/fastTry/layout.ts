@@ -1,6 +1,6 @@
 import { join } from 'node:path'
-import type { Disk } from '../../platform/index.ts'
-import { compareText, parsePropertiesFile } from '../../protocol/index.ts'
+import { type Disk, readText } from '../../platform/index.ts'
+import { compareText, inFile, readSettings } from '../../protocol/index.ts'
 import { type ConfigCopy, effectiveText } from './configCopy.ts'
 
 /** `dLegerSelfId` of the three brokers that bootstrap the group. */
@@ -166,7 +166,7 @@ export async function readLayout(
     if (!(await disk.exists(sample))) {
       throw new Error(`${sample} is missing. It describes the cluster: restore it.`)
     }
-    const sampleText = (await disk.readFile(sample)).toString('latin1')
+    const sampleText = await readText(disk, sample)
     const moved =
       portOffset === 0 ? sampleText : withPortOffset(sampleText, portOffset, stateDirectory)
     const config = copy(`broker-${id}.conf`, advertised(moved))
@@ -175,11 +175,11 @@ export async function readLayout(
   }
   const masterOrSlave = async (name: string, at: number): Promise<Member> => {
     const file = `${name}.properties`
-    const sample = (await disk.readFile(join(root, 'conf', conf, file))).toString('latin1')
+    const sample = await readText(disk, join(root, 'conf', conf, file))
     const listenPort = FIRST_PORT + at * PORT_STRIDE + portOffset
     const own = `listenPort=${listenPort}\nbrokerIP2=${LOOPBACK}\nstorePathRootDir=${join(stateDirectory, name)}\n`
     const config = copy(file, advertised(sample + own))
-    const { entries } = parsePropertiesFile(await effectiveText(config, disk))
+    const entries = entriesOf(await effectiveText(config, disk), config.file)
     const port = Number(entries.get('listenPort'))
     return brokerMember(name, [port, port + 1], config)
   }
@@ -270,7 +270,7 @@ tieredStoreRestorePointMinutes=1
 /** Resolves to a choice that `saveChoices` has recorded; null for a new cluster. */
 async function saved(stateDirectory: string, name: string, disk: Disk): Promise<string | null> {
   const file = join(stateDirectory, 'conf', name)
-  return (await disk.exists(file)) ? (await disk.readFile(file)).toString().trim() : null
+  return (await disk.exists(file)) ? (await readText(disk, file)).trim() : null
 }
 
 /** Records the folder of `conf` and the advertised host, for later commands. */
@@ -311,8 +311,13 @@ function withPortOffset(text: string, offset: number, stateDirectory: string): s
     .join('\n')
 }
 
+/** Returns the settings of a broker's file. The broker itself checks them when it starts. */
+function entriesOf(text: string, file: string): Map<string, string> {
+  return inFile(file, () => readSettings(text, {}))
+}
+
 function portsOf(text: string, file: string): [port: number, raftPort: number] {
-  const { entries } = parsePropertiesFile(text)
+  const entries = entriesOf(text, file)
   const id = entries.get('dLegerSelfId')
   const port = Number(entries.get('listenPort'))
   const own = (entries.get('dLegerPeers') ?? '').split(';').find(peer => peer.startsWith(`${id}-`))

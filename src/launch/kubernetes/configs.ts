@@ -3,10 +3,10 @@
  * Secrets, so an invalid file would also stop every old pod that restarts.
  */
 import type { CommandContext } from '../../admin/index.ts'
-import { LiveConfig } from '../../broker/index.ts'
-import { NamesrvConfig } from '../../namesrv/index.ts'
+import { configKeys, LiveConfig } from '../../broker/index.ts'
+import { NamesrvConfig, namesrvKeys } from '../../namesrv/index.ts'
 import { type Platform, reasonOf } from '../../platform/index.ts'
-import { ConfigError, parsePropertiesFile } from '../../protocol/index.ts'
+import { ConfigError, readSettings } from '../../protocol/index.ts'
 
 const HOME = '/home/rocketmq'
 const VOLUME = `${HOME}/store`
@@ -29,7 +29,7 @@ const ignored = (keys: readonly string[]): string[] => keys.map(key => `${key} h
 const VALIDATORS = {
   broker: validateBroker,
   namesrv: async (text: string) =>
-    NamesrvConfig.parse(parsePropertiesFile(text).entries, { userHome: HOME, rocketmqHome: HOME })
+    NamesrvConfig.parse(readSettings(text, namesrvKeys), { userHome: HOME, rocketmqHome: HOME })
       .warnings,
   proxy: async (text: string) =>
     ignored((await import('../../proxy/index.ts')).parseProxySettings(text).ignored),
@@ -40,7 +40,7 @@ const VALIDATORS = {
 }
 
 async function validateBroker(text: string, platform: Platform): Promise<readonly string[]> {
-  const { entries } = parsePropertiesFile(`${text}\n${MEMBER}`)
+  const entries = readSettings(`${text}\n${MEMBER}`, configKeys)
   const { settings, unknown } = new LiveConfig(entries, {}, platform)
   const isOnVolume = (path: string): boolean => `${path}/`.startsWith(`${VOLUME}/`)
   const rules: [boolean, string][] = [

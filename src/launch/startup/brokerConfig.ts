@@ -1,7 +1,7 @@
-import { LiveConfig } from '../../broker/index.ts'
+import { configKeys, LiveConfig } from '../../broker/index.ts'
 import type { Platform } from '../../platform/index.ts'
-import { parsePropertiesFile } from '../../protocol/index.ts'
 import type { Environment } from './environment.ts'
+import { type DataKey, readSettingsFile } from './settingsFiles.ts'
 
 /** RocketMQ's Java system properties for a broker that are configuration keys here. */
 const JAVA_KEYS: Readonly<Record<string, string>> = {
@@ -43,22 +43,28 @@ export async function openBrokerConfig(
   environment: Environment,
   platform: Platform
 ): Promise<LiveConfig> {
-  const read = async (): Promise<Map<string, string>> => {
-    const text = configFile === undefined ? '' : await platform.disk.readFile(configFile)
-    const entries = new Map(parsePropertiesFile(text).entries)
-    // Without this, the data would be in a directory named "~" below the current one.
-    const home = (): string => environment.userHome
-    for (const [key, value] of entries) entries.set(key, value.replace(HOME, home))
+  // Without this, the data would be in a directory named "~" below the current one.
+  const withHome = (value: string): string => value.replace(HOME, () => environment.userHome)
+  const defaultRoot = `${environment.userHome}/store`
+  const store: DataKey = {
+    name: 'storePathRootDir',
+    marker: 'raft',
+    pathOf: value => withHome(value ?? defaultRoot),
+    formerEncoding: 'latin1'
+  }
+  const read = async (data?: DataKey): Promise<Map<string, string>> => {
+    const entries = await readSettingsFile(platform.disk, configFile, configKeys, data)
+    for (const [key, value] of entries) entries.set(key, withHome(value))
     for (const [key, value] of javaEntries(environment.javaProperties)) entries.set(key, value)
     const namesrvAddr = nameServers ?? entries.get('namesrvAddr') ?? environment.namesrvAddress
     if (namesrvAddr !== undefined) entries.set('namesrvAddr', namesrvAddr)
     return entries
   }
   const config = new LiveConfig(
-    await read(),
+    await read(store),
     {
       rocketmqHome: environment.rocketmqHome,
-      storePathRootDir: `${environment.userHome}/store`,
+      storePathRootDir: defaultRoot,
       ...(configFile === undefined ? {} : { brokerConfigPath: configFile })
     },
     platform

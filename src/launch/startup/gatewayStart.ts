@@ -5,10 +5,11 @@ import {
   disableParallelScavenge,
   type Logger,
   type Platform,
+  readText,
   reasonOf
 } from '../../platform/index.ts'
-import { loadZstd, ResponseCode } from '../../protocol/index.ts'
-import { inSource, openLogging, readEnvironment, serverPlatform } from './environment.ts'
+import { inFile, loadZstd, ResponseCode } from '../../protocol/index.ts'
+import { openLogging, readEnvironment, serverPlatform } from './environment.ts'
 import { main, serve } from './lifetime.ts'
 import { manageMemory, withMemoryPart } from './memory.ts'
 import { programOptions } from './programOptions.ts'
@@ -35,7 +36,7 @@ export interface GatewayProgram<Settings extends { namesrvAddr?: string | undefi
   readonly description: string
   /** Name of its file in `conf`. */
   readonly file: string
-  /** Throws an Error for an invalid value. */
+  /** Throws ConfigError for an invalid line or value. */
   parse(text: string): { settings: Settings; ignored: readonly string[] }
   readonly ports: readonly (keyof Settings & string)[]
   create(start: {
@@ -67,8 +68,8 @@ export async function runGateway<Settings extends { namesrvAddr?: string | undef
     const { clock, disk, network } = platform
     const defaultFile = join(environment.rocketmqHome, 'conf', program.file)
     const file = options.configFile ?? ((await disk.exists(defaultFile)) ? defaultFile : null)
-    const text = file === null ? '' : String(await disk.readFile(file))
-    const { settings, ignored } = inSource(file ?? '', () => program.parse(text))
+    const text = file === null ? '' : await readText(disk, file)
+    const { settings, ignored } = inFile(file ?? '', () => program.parse(text))
     const nameServers = options.namesrvAddr ?? settings.namesrvAddr ?? environment.namesrvAddress
     if (nameServers === undefined)
       throw new Error(

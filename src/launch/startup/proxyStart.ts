@@ -5,12 +5,13 @@ import {
   type Logger,
   type OwnPorts,
   type Platform,
+  readText,
   type TlsSettings
 } from '../../platform/index.ts'
-import { loadZstd } from '../../protocol/index.ts'
+import { inFile, loadZstd } from '../../protocol/index.ts'
 import { ProxyServer, type ProxySettings, parseProxySettings } from '../../proxy/index.ts'
 import { withInternalAddresses } from '../../remoting/index.ts'
-import { inSource, tlsOfEnvironment } from './environment.ts'
+import { tlsOfEnvironment } from './environment.ts'
 import { assertPortsFree } from './settingOrigins.ts'
 
 export interface ProxyStart {
@@ -96,6 +97,6 @@ async function readSettings(
 ): Promise<ReturnType<typeof parseProxySettings>> {
   const defaultPath = join(rocketmqHome, 'conf', 'rmq-proxy.json')
   const file = configFile ?? ((await disk.exists(defaultPath)) ? defaultPath : null)
-  const text = file === null ? '{}' : String(await disk.readFile(file))
-  return inSource(String(file), () => parseProxySettings(text))
+  const text = file === null ? '{}' : await readText(disk, file)
+  return inFile(String(file), () => parseProxySettings(text))
 }

@@ -1,6 +1,27 @@
 import { readFileSync } from 'node:fs'
-import { reasonOf, TLS_DEFAULTS, type TlsFiles, type TlsSettings } from '../../platform/index.ts'
-import { parsePropertiesFile } from '../../protocol/index.ts'
+import {
+  decodeText,
+  reasonOf,
+  TLS_DEFAULTS,
+  type TlsFiles,
+  type TlsSettings
+} from '../../platform/index.ts'
+import {
+  booleanKey,
+  ConfigError,
+  enumKey,
+  inFile,
+  type Keys,
+  nearMissProblem,
+  type ParsedKeys,
+  parseKeys,
+  passwordKey,
+  pathKey,
+  protecting,
+  protectingNames,
+  readSettings,
+  specIn
+} from '../../protocol/index.ts'
 import { javaProperties } from './javaProperties.ts'
 
 const FILE = '/etc/rocketmq/tls.properties'
@@ -16,76 +37,105 @@ const STRICT: readonly [string, string][] = [
   ['tls.client.authServer', 'true']
 ]
 
+const fileKey = (doc: string) => protecting(pathKey('', 'start', doc))
+const switchKey = (value: boolean, doc: string) => protecting(booleanKey(value, 'start', doc))
+
+/** Keys of RocketMQ's `TlsSystemConfig`. */
+export const tlsKeys = {
+  'tls.config.file': protecting(pathKey(FILE, 'start', 'File with further options.')),
+  // RocketMQ takes any other word for its default, which could leave a port unprotected.
+  'tls.server.mode': protecting(
+    enumKey(
+      ['disabled', 'permissive', 'enforcing'],
+      TLS_DEFAULTS.mode,
+      'start',
+      'Whether a server accepts plaintext, TLS, or both.'
+    )
+  ),
+  'tls.enable': switchKey(false, 'Outgoing connections use TLS.'),
+  'tls.test.mode.enable': switchKey(TLS_DEFAULTS.testMode, 'Use a generated certificate.'),
+  'tls.server.need.client.auth': protecting(
+    enumKey(
+      ['none', 'optional', 'require'],
+      TLS_DEFAULTS.clientCertificate,
+      'start',
+      'Whether clients must present a certificate.'
+    )
+  ),
+  'tls.server.keyPath': fileKey('The server’s key.'),
+  'tls.server.keyPassword': passwordKey('start', 'Password of that key.'),
+  'tls.server.certPath': fileKey('The server’s certificate.'),
+  'tls.server.authClient': switchKey(false, 'Verify the certificates of clients.'),
+  'tls.server.trustCertPath': fileKey('Authorities of the clients.'),
+  'tls.client.keyPath': fileKey('Key for outgoing connections.'),
+  'tls.client.keyPassword': passwordKey('start', 'Password of that key.'),
+  'tls.client.certPath': fileKey('Certificate for outgoing connections.'),
+  'tls.client.authServer': switchKey(false, 'Verify the certificates of servers.'),
+  'tls.client.trustCertPath': fileKey('Authorities of the servers.')
+} as const satisfies Keys
+
 /**
  * Reads TLS settings as RocketMQ does (`TlsSystemConfig`): `-Dtls.…=…` among Java's options,
  * overridden by the file `tls.config.file`. Both override conf/tls.conf.
- * @throws Error that explains an invalid value.
+ * @throws Error that explains an invalid key or value.
  */
 export function readTlsSettings(env: Record<string, string | undefined>): TlsSettings {
   const java = javaProperties(env)
+  checkOptionNames(java)
   const home = java.get('rocketmq.home.dir') ?? env['ROCKETMQ_HOME']
   const own = home === undefined ? null : readFile(`${home}/${OWN_FILE}`, false)
-  const values = new Map([...(own === null ? [] : [...STRICT, ...own]), ...java])
-  const file = values.get('tls.config.file') ?? FILE
-  for (const [key, value] of readFile(file, values.has('tls.config.file')) ?? [])
-    if (!NOT_IN_FILE.has(key)) values.set(key, value)
-  const client = filesOf(values, 'tls.client', 'authServer')
+  const entries = new Map([...(own === null ? [] : [...STRICT, ...own]), ...java])
+  const file = entries.get('tls.config.file') ?? FILE
+  for (const [key, value] of readFile(file, entries.has('tls.config.file')) ?? [])
+    if (!NOT_IN_FILE.has(key)) entries.set(key, value)
+  const parsed = parseKeys(entries, tlsKeys)
+  const { values, given } = parsed
+  const client = filesOf(parsed, 'client', values['tls.client.authServer'])
   // Servers do not verify names, so any certificate of a public authority would pass.
   if (own !== null && client.verifiesPeer && client.trustCertPath === null)
     throw new Error(`${home}/${OWN_FILE}: set tls.client.trustCertPath to the servers' authority`)
-  const mode = oneOf(values, 'tls.server.mode', ['disabled', 'permissive', 'enforcing'] as const)
+  const mode = values['tls.server.mode']
   return {
-    mode: mode ?? TLS_DEFAULTS.mode,
-    testMode: isTrue(values, 'tls.test.mode.enable') ?? TLS_DEFAULTS.testMode,
-    clientCertificate:
-      oneOf(values, 'tls.server.need.client.auth', ['none', 'optional', 'require'] as const) ??
-      TLS_DEFAULTS.clientCertificate,
-    server: filesOf(values, 'tls.server', 'authClient'),
+    mode,
+    testMode: values['tls.test.mode.enable'],
+    clientCertificate: values['tls.server.need.client.auth'],
+    server: filesOf(parsed, 'server', values['tls.server.authClient']),
     // Otherwise a broker could not reach its name servers or the other brokers.
-    connects: isTrue(values, 'tls.enable') ?? mode === 'enforcing',
+    connects: given('tls.enable') ?? mode === 'enforcing',
     client
   }
 }
 
+/** Java's options are shared with other programs, so only those that begin with `tls` count. */
+function checkOptionNames(java: ReadonlyMap<string, string>): void {
+  const problems = [...java.keys()]
+    .filter(name => /^tls/i.test(name) && specIn(tlsKeys, name) === undefined)
+    .flatMap(name => nearMissProblem(name, protectingNames(tlsKeys)) ?? [])
+  if (problems.length > 0) throw new ConfigError(problems.map(each => `Java's options: ${each}`))
+}
+
 /** Returns null for a missing file that is not needed. */
-function readFile(path: string, isNeeded: boolean): Iterable<[string, string]> | null {
+function readFile(path: string, isNeeded: boolean): Map<string, string> | null {
+  let text: string
   try {
-    return parsePropertiesFile(readFileSync(path)).entries
+    text = decodeText(readFileSync(path))
   } catch (error) {
     if (!isNeeded && (error as NodeJS.ErrnoException).code === 'ENOENT') return null
     throw new Error(`${isNeeded ? 'tls.config.file' : path}: ${reasonOf(error)}`, { cause: error })
   }
+  return inFile(path, () => readSettings(text, tlsKeys))
 }
 
-function filesOf(values: Map<string, string>, side: string, verifies: string): TlsFiles {
-  const text = (name: string): string | null => values.get(`${side}.${name}`)?.trim() || null
+function filesOf(
+  { given }: ParsedKeys<typeof tlsKeys>,
+  side: 'server' | 'client',
+  verifiesPeer: boolean
+): TlsFiles {
   return {
-    keyPath: text('keyPath'),
-    keyPassword: text('keyPassword'),
-    certPath: text('certPath'),
-    trustCertPath: text('trustCertPath'),
-    verifiesPeer: isTrue(values, `${side}.${verifies}`) ?? false
+    keyPath: given(`tls.${side}.keyPath`) ?? null,
+    keyPassword: given(`tls.${side}.keyPassword`) ?? null,
+    certPath: given(`tls.${side}.certPath`) ?? null,
+    trustCertPath: given(`tls.${side}.trustCertPath`) ?? null,
+    verifiesPeer
   }
-}
-
-/** Parses a boolean like Java's parseBoolean; undefined if not set. */
-function isTrue(values: Map<string, string>, key: string): boolean | undefined {
-  const value = values.get(key)
-  return value === undefined ? undefined : value.trim().toLowerCase() === 'true'
-}
-
-/**
- * Reads one of the allowed values and rejects any other. RocketMQ falls back to its default
- * instead, which could leave a port unprotected by accident.
- */
-function oneOf<W extends string>(
-  values: Map<string, string>,
-  key: string,
-  words: readonly W[]
-): W | undefined {
-  const value = values.get(key)?.trim().toLowerCase()
-  if (value === undefined || value === '') return undefined
-  const word = words.find(one => one === value)
-  if (word === undefined) throw new Error(`${key}=${value}: use one of ${words.join(', ')}`)
-  return word
 }

@@ -1,8 +1,13 @@
 /** Derives the configuration files of a new group from the settings of a RocketMQ broker. */
 import { join } from 'node:path'
-import { keySpec } from '../../broker/index.ts'
-import type { Disk } from '../../platform/index.ts'
-import { type Credentials, parsePropertiesFile, writePropertiesFile } from '../../protocol/index.ts'
+import { configKeys, keySpec } from '../../broker/index.ts'
+import { type Disk, readText } from '../../platform/index.ts'
+import {
+  type Credentials,
+  inFile,
+  readSettings,
+  writePropertiesFile
+} from '../../protocol/index.ts'
 import type { PlainAcl } from '../live/accounts.ts'
 
 /** The Raft port is this far above `listenPort`, as 40911 is above 10911. */
@@ -96,10 +101,10 @@ export async function directoryProblem(disk: Disk, plan: GroupPlan): Promise<str
   for (const { name } of members.length === 0 ? [] : await disk.list(directory)) {
     if (!/^broker(-n\d+)?\.conf$/.test(name)) continue
     const path = join(directory, name)
-    const bytes = await disk.readFile(path)
+    const text = await readText(disk, path)
     // An installation has a sample of this name. With systemd, a member's file replaces it.
-    if (name === 'broker.conf' && !bytes.includes(HEAD)) continue
-    const { entries } = parsePropertiesFile(bytes)
+    if (name === 'broker.conf' && !text.includes(HEAD)) continue
+    const entries = inFile(path, () => readSettings(text, configKeys))
     const groupOf = (from: ReadonlyMap<string, string>): string =>
       `${from.get('brokerName')?.trim()} in ${from.get('brokerClusterName')?.trim()}`
     if (groupOf(entries) !== groupOf(settings))

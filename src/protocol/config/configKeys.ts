@@ -21,6 +21,12 @@ export interface KeySpec {
    */
   readonly effect: 'now' | 'start' | 'first' | 'none' | 'missing'
   readonly doc: string
+  /** Whether a near miss of its name stops the start, as the default would protect less. */
+  readonly protects?: boolean
+  /** What a text is. It decides how a file may spell it; a secret is also never shown. */
+  readonly holds?: 'path' | 'secret' | 'topicFilters'
+  /** Whether a file must spell it in ASCII, because servers that decode otherwise compare it. */
+  readonly isAscii?: boolean
 }
 
 export type Keys = Readonly<Record<string, KeySpec>>
@@ -69,6 +75,36 @@ export function doubleKey<E extends KeySpec['effect']>(value: number, effect: E,
 
 export function stringKey<E extends KeySpec['effect']>(value: string, effect: E, doc: string) {
   return { type: 'string', default: value, effect, doc } as const
+}
+
+/** The path of a file or a directory. */
+export function pathKey<E extends KeySpec['effect']>(value: string, effect: E, doc: string) {
+  return { ...stringKey(value, effect, doc), holds: 'path' } as const
+}
+
+/** A password, or a text that contains one. It is empty by default, and protects something. */
+export function passwordKey<E extends KeySpec['effect']>(effect: E, doc: string) {
+  return { ...stringKey('', effect, doc), holds: 'secret', protects: true } as const
+}
+
+/** Marks a key that protects something: see `KeySpec.protects`. */
+export function protecting<S extends KeySpec>(spec: S): S {
+  return { ...spec, protects: true }
+}
+
+/** Marks a key whose value must be the same on several servers: see `KeySpec.isAscii`. */
+export function ascii<S extends KeySpec>(spec: S): S {
+  return { ...spec, isAscii: true }
+}
+
+/** Returns the entry of a table; undefined for an unknown name, even for `constructor`. */
+export function specIn(keys: Keys, name: string): KeySpec | undefined {
+  return Object.hasOwn(keys, name) ? keys[name] : undefined
+}
+
+/** Returns the names of the keys that protect something. */
+export function protectingNames(keys: Keys): string[] {
+  return Object.keys(keys).filter(name => keys[name]!.protects)
 }
 
 /** Table entry of a key with a default of type V. */

@@ -1,14 +1,28 @@
-import type { KeySpec } from './configKeys.ts'
+import { type KeySpec, type Keys, specIn, type ValuesOf } from './configKeys.ts'
+import { visibleText } from './writtenText.ts'
 
 /** Invalid values in a properties file; `problems` has a sentence for each. */
 export class ConfigError extends Error {
   readonly code = 'LMQ_CONFIG'
   readonly problems: readonly string[]
 
-  constructor(problems: readonly string[]) {
-    super(problems.join('\n'))
+  constructor(problems: readonly string[], options?: ErrorOptions) {
+    super(problems.join('\n'), options)
     this.name = 'ConfigError'
     this.problems = problems
+  }
+}
+
+/** Returns what `parse` does. Each problem of its ConfigError is prefixed with the file's name. */
+export function inFile<T>(path: string, parse: () => T): T {
+  try {
+    return parse()
+  } catch (error) {
+    if (!(error instanceof ConfigError)) throw error
+    throw new ConfigError(
+      error.problems.map(problem => `${path}: ${problem}`),
+      { cause: error }
+    )
   }
 }
 
@@ -76,8 +90,8 @@ function readValue(spec: KeySpec, text: string): ConfigValue | null {
       return text !== '' && Number.isFinite(Number(text)) ? Number(text) : null
     case 'enum': {
       const { values = [], numbered = false } = spec
-      if (values.includes(text)) return text
-      if (values.includes('true') && /^(true|false)$/i.test(text)) return text.toLowerCase()
+      const name = values.find(value => value.toLowerCase() === text.toLowerCase())
+      if (name !== undefined) return name
       return numbered && WHOLE_NUMBER.test(text) ? (values[Number(text)] ?? null) : null
     }
     case 'string':
@@ -93,15 +107,7 @@ export function parseValue(
 ): { value: ConfigValue } | { problem: string } {
   const value = readValue(spec, text.trim())
   if (value !== null) return { value }
-  return { problem: `${name} = ${text.trim()}: use ${allowedValues(spec)}` }
-}
-
-/**
- * Removes a trailing comment: published files have `brokerId=0   # a master`, which Java reads as
- * one value. JSON is left alone, as it may contain a password.
- */
-function withoutComment(text: string): string {
-  return text.trim().startsWith('{') ? text : text.replace(/(^|\s+)#.*$/s, '').trim()
+  return { problem: `${name} = ${visibleText(text.trim())}: use ${allowedValues(spec)}` }
 }
 
 /**
@@ -122,12 +128,14 @@ export function isWithoutEffect(spec: KeySpec, value: ConfigValue): boolean {
 }
 
 /**
- * Parses the entries of a properties file of RocketMQ. `specOf` finds the keys.
+ * Parses the entries that `readSettings` returns. `specOf` finds the keys. `clamps` replaces a
+ * number that is out of range, for files that RocketMQ accepts; otherwise it is invalid.
  * @throws ConfigError with all invalid values.
  */
 export function parseEntries(
   entries: Iterable<readonly [string, string]>,
-  specOf: (name: string) => KeySpec | undefined
+  specOf: (name: string) => KeySpec | undefined,
+  clamps = true
 ): ParsedConfig<Map<string, ConfigValue>> {
   const values = new Map<string, ConfigValue>()
   const unknown: string[] = []
@@ -140,10 +148,11 @@ export function parseEntries(
       unknown.push(name)
       continue
     }
-    const text = withoutComment(written)
-    // Templates have keys without a value. RocketMQ uses the default for them.
-    if (text === '' && spec.type !== 'string') continue
-    const taken = clampedValue(name, spec, text)
+    const text = written.trim()
+    // Templates have keys without a value, and RocketMQ uses the default for them. But a variable
+    // that was not set in `aclEnable=$ACL` must not turn the protection off.
+    if (text === '' && spec.type !== 'string' && !spec.protects) continue
+    const taken = clamps ? clampedValue(name, spec, text) : null
     if (taken !== null) limited.push({ name, text, taken })
     const parsed = parseValue(name, spec, taken === null ? text : String(taken))
     if ('problem' in parsed) {
@@ -155,4 +164,33 @@ export function parseEntries(
   }
   if (problems.length > 0) throw new ConfigError(problems)
   return { values, unknown, withoutEffect, limited }
+}
+
+/** The settings of a server that reads them once, at its start. */
+export interface ParsedKeys<K extends Keys> {
+  /** All values of the table, with the defaults for those that are not set. */
+  readonly values: ValuesOf<K>
+  /** Returns the value of a key; undefined if it is not set, or empty. */
+  readonly given: <N extends keyof K & string>(name: N) => ValuesOf<K>[N] | undefined
+  /** Names that the table does not have, in the order of the file. */
+  readonly unknown: readonly string[]
+}
+
+/**
+ * Parses entries by a table of keys.
+ * @throws ConfigError with all values that are invalid or out of range.
+ */
+export function parseKeys<K extends Keys>(
+  entries: Iterable<readonly [string, string]>,
+  keys: K
+): ParsedKeys<K> {
+  const { values: set, unknown } = parseEntries(entries, name => specIn(keys, name), false)
+  const values = Object.fromEntries(
+    Object.entries(keys).map(([name, spec]) => [name, set.get(name) ?? spec.default])
+  ) as ValuesOf<K>
+  return {
+    values,
+    unknown,
+    given: name => ((set.get(name) ?? '') === '' ? undefined : values[name])
+  }
 }

@@ -1,4 +1,11 @@
-import { intKey, type Keys, keysNotSupported, keysWithoutEffect, stringKey } from './configKeys.ts'
+import {
+  intKey,
+  type Keys,
+  keysNotSupported,
+  keysWithoutEffect,
+  protecting,
+  stringKey
+} from './configKeys.ts'
 
 /**
  * Keys of NettyServerConfig and NettyClientConfig, which RocketMQ reads from the
@@ -12,7 +19,7 @@ export const nettyKeys = {
     0,
     65_535
   ),
-  bindAddress: stringKey('0.0.0.0', 'start', 'Address on which the port is opened.'),
+  bindAddress: protecting(stringKey('0.0.0.0', 'start', 'Address on which the port is opened.')),
   serverChannelMaxIdleTimeSeconds: intKey(
     120,
     'now',

@@ -11,20 +11,24 @@ export interface PropertiesFile {
 }
 
 /**
- * Parses `key=value` text. Bytes are ISO-8859-1, as for Java; pass UTF-8 text from the network as a
- * string.
+ * Parses `key=value` text exactly as Java does, such as the body of a request. For a file that a
+ * person has written, use `readSettings`.
  * @throws Error if `\u` is not followed by four hexadecimal digits, as in Java.
  */
-export function parsePropertiesFile(content: Buffer | string): PropertiesFile {
-  const parsed = new Properties(typeof content === 'string' ? content : content.toString('latin1'))
+export function parsePropertiesFile(text: string): PropertiesFile {
+  const parsed = new Properties(text)
   return { entries: new Map(parsed.getProperties().map(({ key, value }) => [key, value])) }
+}
+
+/** Escapes a value, and also a leading quote, which `readSettings` would remove. */
+function escaped(value: string): string {
+  return escapeValue(value, true).replace(/^["']/, '\\$&')
 }
 
 /** Formats a file: one entry a line, escaped, everything beyond ASCII as \uXXXX. */
 export function writePropertiesFile(entries: Iterable<readonly [string, string]>): string {
   let text = ''
-  for (const [key, value] of entries)
-    text += `${escapeKey(key, true)}=${escapeValue(value, true)}\n`
+  for (const [key, value] of entries) text += `${escapeKey(key, true)}=${escaped(value)}\n`
   return text
 }
 
@@ -46,12 +50,12 @@ export function changePropertiesFile(
     const entry = last.get(key)
     const name = escapeKey(key, true)
     if (entry === undefined) {
-      added += `${name}=${escapeValue(value, true)}${newline}`
-    } else if (entry.value !== value) {
+      added += `${name}=${escaped(value)}${newline}`
+    } else if (entry.escapedValue !== escaped(value)) {
       const start = entry.startingLineNumber - 1
       const separator =
         entry.separatorLeading + (entry.separatorChar ?? '') + entry.separatorTrailing
-      const line = `${entry.leadingWhitespace}${name}${separator || '='}${escapeValue(value, true)}`
+      const line = `${entry.leadingWhitespace}${name}${separator || '='}${escaped(value)}`
       found.push({ start, end: entry.endingLineNumber, line })
     }
   }

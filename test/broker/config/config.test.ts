@@ -4,7 +4,7 @@ import t from 'tap'
 import { reportKeys } from '../../../src/broker/config/index.ts'
 import { configKeys, LiveConfig } from '../../../src/broker/index.ts'
 import { createRealPlatform, type LogFields, type Logger } from '../../../src/platform/index.ts'
-import { ConfigError, parsePropertiesFile } from '../../../src/protocol/index.ts'
+import { ConfigError, readSettings } from '../../../src/protocol/index.ts'
 import { NO_ITEMS } from '../../helpers/patterns.ts'
 
 const platform = createRealPlatform()
@@ -94,7 +94,7 @@ dLegerPeers=n0-127.0.0.1:40911;n1-127.0.0.1:40912;n2-127.0.0.1:40913
 dLegerSelfId=n1
 sendMessageThreadPoolNums=16
 `
-  const config = new LiveConfig(parsePropertiesFile(Buffer.from(text)).entries, {}, platform)
+  const config = new LiveConfig(readSettings(text, configKeys), {}, platform)
   const { settings } = config
   t.strictSame(config.unknown, [])
   t.equal(settings.raftGroup, 'RaftNode00')
@@ -150,16 +150,15 @@ t.test('a number beyond what is possible here is taken as the nearest that is', 
 t.test(
   'quirks of published files: trailing comments, lines without a value, old paths',
   async t => {
-    const file: [string, string][] = [
-      ['brokerId', '0                    # 0: a master'],
-      ['brokerRole', 'ASYNC_MASTER       # or SYNC_MASTER'],
-      ['brokerName', 'broker-a # ours'],
-      ['deleteWhen', '05 # at five'],
-      ['defaultTopicQueueNums', ''],
-      ['initAuthenticationUser', '{"username":"a","password":"x #y"}'],
-      ['storePathConsumeQueue', '/data/store/consumequeue'],
-      ['abortFile', '/data/store/abort']
-    ]
+    const text = `brokerId=0                    # 0: a master
+brokerRole=ASYNC_MASTER       # or SYNC_MASTER
+brokerName=broker-a # ours
+deleteWhen=05 # at five
+defaultTopicQueueNums=
+initAuthenticationUser={"username":"a","password":"x #y"}
+storePathConsumeQueue=/data/store/consumequeue
+abortFile=/data/store/abort`
+    const file = [...readSettings(text, configKeys)]
     const { values, settings } = load(file)
     t.match(values, {
       brokerRole: 'ASYNC_MASTER',

@@ -70,7 +70,7 @@ t.test('a changed properties file', async t => {
       ['a key: with=signs', 'x']
     ]
     const text = change('blank=1\n', ...values)
-    t.strictSame([...parsePropertiesFile(Buffer.from(text, 'latin1')).entries], values)
+    t.strictSame([...parsePropertiesFile(text).entries], values)
     t.match(text, /^[\x20-\x7e\n]*$/)
   })
 

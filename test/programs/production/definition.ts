@@ -44,7 +44,7 @@ export function initCommand(network: string): string {
 export function settingsOf(id: string, file: string): Record<string, string> {
   if (layout === null) return {}
   const path = `${HOME}/${NAME}/${layout.groups[FIRST_GROUP]![id]}/conf/${file}`
-  return Object.fromEntries(parsePropertiesFile(readFileSync(path)).entries)
+  return Object.fromEntries(parsePropertiesFile(readFileSync(path, 'utf8')).entries)
 }
 
 /** Returns tls.conf as Java's options, without its mode: RocketMQ and older versions do not read it. */
