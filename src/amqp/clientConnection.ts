@@ -24,6 +24,7 @@ import {
   abandon,
   type Context,
   Descriptor,
+  dropNullState,
   FORMAT_ENCODED,
   type Link,
   type Receiver,
@@ -31,6 +32,7 @@ import {
   type Terminus
 } from './library.ts'
 import { inUseError, LinkError, notFound } from './linkError.ts'
+import { outcomeOfField } from './outcomes.ts'
 import { ProducerLink } from './producerLink.ts'
 import { parseSelector } from './selector.ts'
 import { distance, useSerialNumbers } from './serialNumbers.ts'
@@ -139,6 +141,7 @@ export class ClientConnection {
     useSerialNumbers(session)
     const { on_disposition: onDisposition, on_transfer: onTransfer } = session
     session.on_disposition = frame => {
+      dropNullState(frame)
       const { first, last } = frame.performative
       const end = last ?? first
       // Bounds the work that one frame can cause.
@@ -310,7 +313,7 @@ export class ClientConnection {
     if (source.dynamic === true) {
       // Non-JMS clients request a queue and its consumer in one step.
       const created = await this.#createTemporary(sender, source)
-      sender.set_source(created)
+      sender.set_source({ ...created, default_outcome: source.default_outcome })
       address = addressOf(created.address, null) as Address
     } else {
       sender.local.attach.source = source.encoded
@@ -340,6 +343,8 @@ export class ClientConnection {
       selects,
       ownHost: noLocal === undefined ? null : hostText(decodeHost(this.#host)),
       destination: { address: address.text, isTopic: address.isTopic },
+      // A failure is redelivered after a pause, and finally becomes a dead letter.
+      defaultOutcome: outcomeOfField(source.default_outcome) ?? 'failed',
       transactions: this.#transactions,
       clock: this.#context.clock,
       socket: this.#socket

@@ -4,6 +4,7 @@ import type { Clock } from '../platform/index.ts'
 import type { FrameSocket } from './frames.ts'
 import { type Delivery, OtherOutcome, type Sender } from './library.ts'
 import { type Destination, encodeMessage, isExpired, lookupOf } from './message.ts'
+import { applyOutcome, type Outcome, outcomeOf, transactionalOf } from './outcomes.ts'
 import type { parseSelector } from './selector.ts'
 import type { AmqpTransactions } from './transactions.ts'
 
@@ -20,6 +21,8 @@ export interface ConsumerParts {
   readonly selects: ReturnType<typeof parseSelector> | null
   /** Address of the client if it excludes its own messages (`noLocal`), otherwise null. */
   readonly ownHost: string | null
+  /** Applies to a message that is settled without an outcome (AMQP 1.0 part 3, 3.5.3). */
+  readonly defaultOutcome: Outcome
   readonly transactions: AmqpTransactions
   readonly clock: Clock
   readonly socket: FrameSocket
@@ -141,20 +144,15 @@ export class ConsumerLink implements Consumer {
     const item = this.#unsettled.get(delivery)
     if (item === undefined) return
     this.#unsettled.delete(delivery)
-    const { feed, transactions } = this.#parts
-    const state = delivery.remote_state as { constructor: { composite_type?: string } } | undefined
-    this.#isTransacted ||= state instanceof OtherOutcome
-    if (state instanceof OtherOutcome) transactions.acknowledge(state, item, feed)
-    else {
-      const { undeliverable_here: isRejected, delivery_failed: hasFailed } = (state ?? {}) as {
-        undeliverable_here?: boolean
-        delivery_failed?: boolean
-      }
-      const kind = state?.constructor.composite_type
-      if (kind === 'rejected' || isRejected === true) feed.dead(item)
-      else if (kind === 'released' || kind === 'modified') feed.requeue([item], hasFailed === true)
-      else feed.accepted(item)
-    }
+    const { feed, transactions, defaultOutcome } = this.#parts
+    const state = delivery.remote_state
+    const transactional = transactionalOf(state)
+    this.#isTransacted ||= transactional !== null
+    if (transactional !== null)
+      transactions.settled(transactional.id, transactional.outcome ?? defaultOutcome, item, feed)
+    // A state that we do not know may mean anything, so even a default of `accepted` is no guide.
+    else if (state instanceof OtherOutcome) applyOutcome('failed', item, feed)
+    else applyOutcome(outcomeOf(state) ?? defaultOutcome, item, feed)
     feed.offer()
   }
 }

@@ -49,6 +49,7 @@ export interface Terminus {
   readonly capabilities: string | readonly string[] | null
   readonly distribution_mode?: string | null
   readonly filter?: Readonly<Record<string, Typed>> | null
+  readonly default_outcome?: Typed | null
   /** Its encoded value. */
   readonly encoded: Typed
 }
@@ -110,7 +111,7 @@ export interface Receiver extends Link {
 }
 
 interface Disposition {
-  readonly performative: { readonly first: number; readonly last: number | null }
+  performative: { readonly first: number; readonly last: number | null; readonly state?: Typed }
 }
 
 interface Frame {
@@ -230,25 +231,32 @@ export const Descriptor = {
   noLocal: 0x468c_0000_0003
 } as const
 
-/** An outcome that is not one of the four for messages. */
+/** A delivery state that the library does not know, such as a transactional one. */
 export class OtherOutcome {
+  /** A number or a name. */
+  readonly descriptor: unknown
+  readonly encodedFields: readonly Typed[]
   readonly fields: readonly unknown[]
 
-  constructor({ value }: Typed) {
-    this.fields = Array.isArray(value) ? value.map(field => types.unwrap(field)) : []
+  constructor({ descriptor, value }: Typed) {
+    this.descriptor = descriptor?.value
+    this.encodedFields = Array.isArray(value) ? value : []
+    this.fields = this.encodedFields.map(field => types.unwrap(field))
   }
 }
 
-const OUTCOME_FIRST = 0x23
-const OUTCOME_LAST = 0x27
+/** Descriptors of the states that the library knows, as numbers and as names. */
+const KNOWN_STATES: ReadonlySet<unknown> = new Set(
+  ['received', 'accepted', 'rejected', 'released', 'modified'].flatMap((name, index) => [
+    0x23 + index,
+    `amqp:${name}:list`
+  ])
+)
 
 /** Patches the library, which does not know the transactional states. */
 const unwrapOutcome = messages.unwrap_outcome
-messages.unwrap_outcome = state => {
-  const code = Number(state.descriptor?.value)
-  const isKnown = Number.isNaN(code) || (code >= OUTCOME_FIRST && code <= OUTCOME_LAST)
-  return isKnown ? unwrapOutcome(state) : new OtherOutcome(state)
-}
+messages.unwrap_outcome = state =>
+  KNOWN_STATES.has(state.descriptor?.value) ? unwrapOutcome(state) : new OtherOutcome(state)
 
 interface TerminusCodec {
   unwrap(field: Typed | null | undefined): Terminus | null
@@ -326,6 +334,15 @@ export function abandon(link: Link, { performative }: Transfer): void {
   link._incomplete = undefined
   link.credit -= 1
   link.delivery_count += 1
+}
+
+/**
+ * Removes the state of a disposition if it is an encoded null. The library would take it for a
+ * state, and replace an outcome that the client has reported earlier.
+ */
+export function dropNullState(frame: Disposition): void {
+  if (frame.performative.state?.value === null && frame.performative.state.descriptor === undefined)
+    frame.performative = Object.create(frame.performative, { state: { value: undefined } })
 }
 
 /** Patches a new sender, and returns it. */

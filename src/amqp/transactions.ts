@@ -4,15 +4,9 @@ import { isPopped } from '../gateway/index.ts'
 import { type Clock, endOfTick, type MemoryShare } from '../platform/index.ts'
 import { type GatewayMessage, ResponseCode } from '../protocol/index.ts'
 import type { Endpoints } from './endpoints/endpoints.ts'
-import {
-  type Delivery,
-  Descriptor,
-  messages,
-  type OtherOutcome,
-  type Typed,
-  types
-} from './library.ts'
+import { type Delivery, Descriptor, messages, type Typed, types } from './library.ts'
 import { describedBody } from './message.ts'
+import { applyOutcome, type Outcome } from './outcomes.ts'
 import type { SettlementBatcher } from './settling.ts'
 
 /** Bytes of a transaction's messages, above which it can't be committed. */
@@ -30,7 +24,8 @@ export interface Transaction {
   bytes: number
   /** Messages that are not checked yet. */
   readonly arriving: Promise<void>[]
-  readonly acknowledged: { readonly item: Item; readonly feed: Feed }[]
+  /** Messages that the client has received and settled. */
+  readonly acknowledged: { readonly item: Item; readonly feed: Feed; readonly outcome: Outcome }[]
   /** Reason why it can only be rolled back; null if there is none. */
   failure: string | null
 }
@@ -127,10 +122,11 @@ export class AmqpTransactions {
     this.#host.settling.settle(delivery, `sent ${id}`, state)
   }
 
-  acknowledge(state: OtherOutcome, item: Item, feed: Feed): void {
-    const transaction = this.#open.get(String(state.fields[0]))
+  /** Adds the outcome of a received message, which takes effect if the transaction commits. */
+  settled(id: string, outcome: Outcome, item: Item, feed: Feed): void {
+    const transaction = this.#open.get(id)
     if (transaction === undefined) feed.requeue([item], true)
-    else transaction.acknowledged.push({ item, feed })
+    else transaction.acknowledged.push({ item, feed, outcome })
   }
 
   /** Rolls everything back, because the connection is closed. */
@@ -172,7 +168,8 @@ export class AmqpTransactions {
    * group. The other acknowledgements are sent afterwards, as are those of topics ordered by key.
    */
   async #commit({ sent, acknowledged }: Transaction): Promise<StoreRejection | null> {
-    const popped = acknowledged.flatMap(({ item: { message }, feed }) => {
+    const popped = acknowledged.flatMap(({ item: { message }, feed, outcome }) => {
+      if (outcome !== 'accepted') return []
       const group = this.#host.groupOf(feed)
       return isPopped(message) && group !== null && !feed.byKey ? [{ ...message, group }] : []
     })
@@ -183,7 +180,8 @@ export class AmqpTransactions {
     const reason = isEmpty
       ? null
       : await this.#host.transact(first ?? null, { messages: sent, acks })
-    if (reason === null) for (const { item, feed } of acknowledged) feed.accepted(item)
+    if (reason === null)
+      for (const { item, feed, outcome } of acknowledged) applyOutcome(outcome, item, feed)
     return reason
   }
 

@@ -1,7 +1,7 @@
 // tier: default
 
 import t from 'tap'
-import { type Delivery, Descriptor, OtherOutcome, types } from '../../src/amqp/library.ts'
+import { type Delivery, Descriptor, types } from '../../src/amqp/library.ts'
 import type { SettlementBatcher } from '../../src/amqp/settling.ts'
 import { AmqpTransactions } from '../../src/amqp/transactions.ts'
 import type { Feed, Item } from '../../src/gateway/index.ts'
@@ -40,11 +40,7 @@ t.test('a connection that ends during its commit rolls back, and no more', async
   )
   const feed = { requeue: (items: readonly Item[]) => returned.push(...items) } as unknown as Feed
   const item = { message: { handle: 'h', queue: { brokerName: 'b' } } } as unknown as Item
-  const state = types.described(
-    types.wrap_ulong(Descriptor.transactionalState),
-    types.wrap_list([id])
-  )
-  transactions.acknowledge(new OtherOutcome(state), item, feed)
+  transactions.settled('1', 'accepted', item, feed)
   const discharged = transactions.control(delivery, control(Descriptor.discharge, [id, false]))
   await new Promise(resolve => setImmediate(() => setImmediate(resolve)))
   transactions.close()
@@ -70,11 +66,7 @@ t.test('acknowledgements of keys follow their commit', async t => {
   const id = types.wrap_binary(Buffer.from('1'))
   const feed = { byKey: true, accepted: (item: Item) => accepted.push(item) } as unknown as Feed
   const item = { message: { handle: 'h', queue: { brokerName: 'b' } } } as unknown as Item
-  const state = types.described(
-    types.wrap_ulong(Descriptor.transactionalState),
-    types.wrap_list([id])
-  )
-  transactions.acknowledge(new OtherOutcome(state), item, feed)
+  transactions.settled('1', 'accepted', item, feed)
   await transactions.control(delivery, control(Descriptor.discharge, [id, false]))
   t.strictSame([accepted, transacted], [[item], []])
 })
