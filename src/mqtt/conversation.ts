@@ -41,8 +41,10 @@ export class ProtocolHandler implements PacketHandler {
         this.#publisher(connected).release(messageId)
         return undefined
       case 'puback':
-      case 'pubcomp':
         outbox.acknowledged(messageId)
+        return undefined
+      case 'pubcomp':
+        outbox.completed(messageId)
         return undefined
       case 'pubrec':
         if ((packet.reasonCode ?? 0) >= Reason.UNSPECIFIED) outbox.acknowledged(messageId)
@@ -104,7 +106,8 @@ export class ProtocolHandler implements PacketHandler {
       this.#connection.close(Reason.PROTOCOL_ERROR)
       return
     }
-    const isGraceful = reasonCode !== Reason.DISCONNECT_WITH_WILL
+    // Only a normal disconnection discards the will (MQTT-3.1.2-8).
+    const isGraceful = reasonCode === Reason.SUCCESS
     this.#gateway.sessions.disconnected(session, client, isGraceful, expirySeconds)
     this.#connection.close(null)
   }

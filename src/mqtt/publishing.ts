@@ -8,13 +8,14 @@ import type { GatewayContext } from './context.ts'
 import { RecentTopics } from './delivery/merge.ts'
 import { isTopicName, LOGGED_LENGTH, unsupportedReason } from './names.ts'
 import { areStorable } from './packets/message.ts'
-import { idsText } from './packets/packetIds.ts'
 import { Reason, reasonOfRejection } from './packets/reasons.ts'
 import { type Destination, destinationOf, type Origin, type PublishWaiter } from './publisher.ts'
 import type { MqttSession } from './sessions/session.ts'
 
 /** Memory of a topic alias without its topic, bytes. */
 const ALIAS_BYTES = 64
+/** Memory of an unreleased QoS 2 message, bytes. */
+const RECEIVED_BYTES = 128
 
 /** Stores what one client publishes. A PUBACK or PUBREC follows the commit. */
 export class Publishing {
@@ -133,7 +134,12 @@ export class Publishing {
       if (known.isStored) this.#connected.client.confirm(id, qos)
       return
     }
-    if (!this.#admits()) return
+    const excess = this.#excessOf(storage)
+    if (excess !== null) {
+      this.#logRejection(Reason.RECEIVE_MAXIMUM, packet.topic, excess)
+      this.#connection.close(Reason.RECEIVE_MAXIMUM)
+      return
+    }
     session.received.set(id, { storage, isStored: false })
     const changes = session.isDurable ? [unreleasedIdsChange(session, storage)] : []
     this.#send(packet, to, changes, new Confirmation(this, id, qos))
@@ -150,14 +156,34 @@ export class Publishing {
   }
 
   /**
-   * Enforces the Receive Maximum for QoS 2, whose messages use memory until they are released. QoS
-   * 1 is only throttled, because clients such as mqtt.js 5 ignore the limit after a reconnect.
+   * Returns why the client may not have another unreleased QoS 2 message; null if it may. Pausing
+   * the connection would not help, because its PUBRELs come after the waiting messages. QoS 1 is
+   * only throttled, because clients such as mqtt.js 5 ignore the limit after a reconnect.
    */
-  #admits(): boolean {
+  #excessOf(storage: GatewayStorage): string | null {
+    const { session } = this.#connected
     const { receiveMaximum } = this.#gateway.settings
-    const isAllowed = this.#connected.session.received.size < receiveMaximum
-    if (!isAllowed) this.#connection.close(Reason.RECEIVE_MAXIMUM)
-    return isAllowed
+    const beyond = session.received.size + 1 - receiveMaximum
+    if (beyond <= 0) return null
+    if (this.#connection.version === 5) return 'the client exceeds the Receive Maximum'
+    // MQTT 3.1.1 cannot tell a client the limit, so only the cost of its burst is limited.
+    if (session.isDurable && (session.received.at(storage)?.rangeCount ?? 0) >= receiveMaximum)
+      return 'too many QoS 2 messages with scattered identifiers are unreleased: raise receiveMaximum'
+    const more = Math.max(0, beyond * RECEIVED_BYTES - session.burstBytes)
+    if (!this.#gateway.sessions.memory.grow(session, more))
+      return 'its unreleased QoS 2 messages do not fit into memory'
+    session.burstBytes += more
+    return null
+  }
+
+  /** Removes the marker of a QoS 2 message, and frees the memory of a burst that has ended. */
+  #forget(id: number): void {
+    const { session } = this.#connected
+    session.received.delete(id)
+    if (session.burstBytes > 0 && session.received.size < this.#gateway.settings.receiveMaximum) {
+      this.#gateway.sessions.memory.grow(session, -session.burstBytes)
+      session.burstBytes = 0
+    }
   }
 
   stored(id: number, qos: QoS): void {
@@ -192,7 +218,7 @@ export class Publishing {
   }
 
   #reject(id: number, qos: QoS, reason: Reason): void {
-    this.#connected.session.received.delete(id)
+    this.#forget(id)
     // MQTT 3.1.1 has no negative acknowledgement (3.3.5).
     if (this.#connection.version !== 5) this.#connection.close(null)
     else if (qos > 0) this.#connected.client.confirm(id, qos, reason)
@@ -224,7 +250,7 @@ export class Publishing {
     // its gateway.
     const done = (): void =>
       this.#connection.send({ cmd: 'pubcomp', messageId, reasonCode: Reason.SUCCESS })
-    session.received.delete(messageId)
+    this.#forget(messageId)
     if (received === undefined || !session.isDurable) {
       done()
       return
@@ -244,12 +270,11 @@ function unreleasedIdsChange(
   { received, clientId, user }: MqttSession,
   storage: GatewayStorage
 ): GatewayChange {
-  const ids = [...received].filter(([, each]) => each.storage === storage).map(([id]) => id)
   return {
     space: RECEIVED_SPACE,
     key: clientId,
     account: user,
-    value: ids.length === 0 ? undefined : idsText(ids)
+    value: received.at(storage)?.text || undefined
   }
 }
 

@@ -12,7 +12,7 @@ import {
   splitShare,
   tagOf
 } from '../../src/mqtt/names.ts'
-import { idsText, readIds } from '../../src/mqtt/packets/packetIds.ts'
+import { IdRanges, readIds } from '../../src/mqtt/packets/packetIds.ts'
 
 t.test('filters match topics as MQTT 4.7 specifies', async t => {
   const cases: [filter: string, topic: string, isMatch: boolean][] = [
@@ -96,12 +96,10 @@ t.test('names and filters are checked', async t => {
 })
 
 t.test('packet identifiers are stored as ranges', async t => {
-  for (const [text, ids] of [
-    ['5', [5]],
-    ['1-3', [1, 2, 3]],
-    ['65534-65535,1-2,9', [65_534, 65_535, 1, 2, 9]]
-  ] as const) {
-    t.equal(idsText(ids), text)
-    t.strictSame([...readIds(text)], ids)
-  }
+  const ranges = new IdRanges()
+  for (const id of [65_534, 65_535, 1, 3, 9, 2, 8]) ranges.add(id)
+  t.equal(ranges.text, '1-3,8-9,65534-65535')
+  for (const id of [2, 8, 65_535, 65_534]) ranges.delete(id)
+  t.equal(ranges.text, '1,3,9')
+  t.strictSame([...readIds('65534-65535,1-2,9')], [65_534, 65_535, 1, 2, 9])
 })

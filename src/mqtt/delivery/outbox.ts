@@ -109,7 +109,7 @@ export class Outbox<Reader> {
   #deferredBytes = 0
   /** Size of the last message that was not sent at once, which predicts the next ones. */
   #lastBytes = 0
-  /** Continues a retransmission that waits for the client to read. */
+  /** Continues a retransmission that waits for the client to read or to acknowledge. */
   #onWritable: (() => void) | null = null
   #reserved: Set<number> | null = null
   #isPumping: boolean = false
@@ -295,7 +295,7 @@ export class Outbox<Reader> {
     }
   }
 
-  /** PUBACK or PUBCOMP, or a PUBREC with an error. Returns false for an unknown identifier. */
+  /** PUBACK, or a PUBREC with an error. Returns false for an unknown identifier. */
   acknowledged(id: number): boolean {
     const delivery = this.inFlight.get(id)
     if (delivery === undefined) return false
@@ -304,6 +304,14 @@ export class Outbox<Reader> {
     this.#host.changed()
     this.pump()
     return true
+  }
+
+  /**
+   * PUBCOMP. It counts only after a PUBREC: the response to a repeated PUBREL may arrive when its
+   * identifier belongs to a new message.
+   */
+  completed(id: number): void {
+    if (this.inFlight.get(id)?.isReceived === true) this.acknowledged(id)
   }
 
   /** PUBREC. Returns false for an unknown identifier. */
@@ -460,23 +468,19 @@ export class Outbox<Reader> {
 
   async #retransmit(link: Link): Promise<void> {
     this.#isPumping = true
+    /** Identifiers that this connection has been sent. */
+    const sent = new Set<number>()
     for (const [id, delivery] of [...this.inFlight]) {
       if (delivery.isReceived) {
+        sent.add(id)
         link.release(id)
         continue
       }
-      let message = await this.#read(delivery)
-      while (
-        this.#link === link &&
-        message !== null &&
-        (link.isBackpressured || !this.#fits(message))
-      ) {
-        message = null
-        await this.#writable(link)
-        message = await this.#read(delivery)
-      }
+      const message = await this.#readWhenSendable(link, delivery, sent)
       if (this.#link !== link) return
-      if (!this.inFlight.has(id)) continue
+      sent.add(id)
+      // The client has responded meanwhile to what its last connection received.
+      if (!this.inFlight.has(id) || delivery.isReceived) continue
       if (delivery.source === null && delivery.qos === 2 && message?.qos !== 2) {
         // The client may hold the identifier, and would discard the next message that has it.
         this.received(id)
@@ -492,7 +496,31 @@ export class Outbox<Reader> {
     this.#pump()
   }
 
-  /** Resolves when the link is no longer backpressured, or has ended. */
+  /** Reads a message to retransmit as soon as the client can take it, or its link has ended. */
+  async #readWhenSendable(
+    link: Link,
+    delivery: Delivery<Reader>,
+    sent: Set<number>
+  ): Promise<MqttMessage | null> {
+    // The new connection may allow fewer messages than the last one left open (MQTT-3.3.4-9).
+    while (this.#link === link && sent.size >= link.receiveMaximum) {
+      for (const id of sent) if (!this.inFlight.has(id)) sent.delete(id)
+      if (sent.size >= link.receiveMaximum) await this.#writable(link)
+    }
+    let message = await this.#read(delivery)
+    while (
+      this.#link === link &&
+      message !== null &&
+      (link.isBackpressured || !this.#fits(message))
+    ) {
+      message = null
+      await this.#writable(link)
+      message = await this.#read(delivery)
+    }
+    return message
+  }
+
+  /** Resolves at the next `pump` at which the link is not backpressured, or when it has ended. */
   #writable(link: Link): Promise<void> {
     return new Promise(resolve => {
       this.#onWritable = () => {

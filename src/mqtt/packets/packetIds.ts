@@ -1,19 +1,51 @@
-/**
- * Formats packet identifiers as ranges, such as `7,9-12`, because clients assign them sequentially.
- */
-export function idsText(ids: readonly number[]): string {
-  const parts: string[] = []
-  let first = 0
-  for (const [at, id] of ids.entries()) {
-    if (ids[at + 1] === id + 1) continue
-    const from = ids[first]!
-    parts.push(from === id ? String(id) : `${from}-${id}`)
-    first = at + 1
+import { partitionPoint } from '../../platform/index.ts'
+
+/** A set of packet identifiers, kept as ranges because clients assign them sequentially. */
+export class IdRanges {
+  /** In ascending order, with gaps between them. */
+  readonly #ranges: { first: number; last: number }[] = []
+
+  get rangeCount(): number {
+    return this.#ranges.length
   }
-  return parts.join()
+
+  /** The ranges, such as `7,9-12`; empty if there are none. */
+  get text(): string {
+    return this.#ranges
+      .map(({ first, last }) => (first === last ? first : `${first}-${last}`))
+      .join()
+  }
+
+  /** Adds an identifier that is not in the set. */
+  add(id: number): void {
+    const at = this.#indexOf(id)
+    const [before, after] = [this.#ranges[at - 1], this.#ranges[at]]
+    if (before?.last === id - 1 && after?.first === id + 1) {
+      before.last = after.last
+      this.#ranges.splice(at, 1)
+    } else if (before?.last === id - 1) before.last = id
+    else if (after?.first === id + 1) after.first = id
+    else this.#ranges.splice(at, 0, { first: id, last: id })
+  }
+
+  /** Removes an identifier that is in the set. */
+  delete(id: number): void {
+    const at = this.#indexOf(id)
+    const { first, last } = this.#ranges[at]!
+    const rest = [
+      { first, last: id - 1 },
+      { first: id + 1, last }
+    ]
+    this.#ranges.splice(at, 1, ...rest.filter(range => range.first <= range.last))
+  }
+
+  /** Returns the index of the first range that does not end before `id`. */
+  #indexOf(id: number): number {
+    return partitionPoint(this.#ranges.length, at => this.#ranges[at]!.last < id)
+  }
 }
 
-/** Reads what `idsText` returned. */
+/** Reads the text of `IdRanges`. */
 export function* readIds(text: string): Iterable<number> {
   for (const part of text.split(',')) {
     const [first = 0, last = first] = part.split('-').map(Number)

@@ -1,6 +1,5 @@
 import type { QoS } from 'mqtt-packet'
 import { matches } from '../../client/parts.ts'
-import type { GatewayStorage } from '../../gateway/index.ts'
 import type { GatewayEvent } from '../../protocol/index.ts'
 import type { Account } from '../account.ts'
 import { type Grant, type Link, Outbox } from '../delivery/outbox.ts'
@@ -9,6 +8,7 @@ import type { Source } from '../delivery/source.ts'
 import { joinGrants, type Subscription } from '../delivery/subscription.ts'
 import type { MqttMessage } from '../packets/message.ts'
 import type { ParkedState } from './parked.ts'
+import { ReceivedIds } from './receivedIds.ts'
 import type { SessionRecord } from './sessionRecord.ts'
 import type { Will } from './will.ts'
 
@@ -23,13 +23,6 @@ export interface SessionRequest {
   readonly clean: boolean
   readonly expirySeconds: number
   readonly will: Will | null
-}
-
-/** A QoS 2 message from the client. */
-export interface Received {
-  /** Broker group that has it. */
-  readonly storage: GatewayStorage
-  isStored: boolean
 }
 
 /** Connection of a session's client. */
@@ -74,11 +67,13 @@ export class MqttSession {
   leftMs: number | null = null
   will: Will | null = null
   readonly subscriptions = new Map<string, Subscription>()
-  #received: Map<number, Received> | null = null
+  #received: ReceivedIds | null = null
   /** Released QoS 2 messages whose markers may still be in the log. */
   releasing = 0
   /** Memory of the topic aliases that the connected client has set. */
   aliasBytes = 0
+  /** Memory of the unreleased QoS 2 messages beyond the Receive Maximum. */
+  burstBytes = 0
   /** Whether there are changes that can wait until the next checkpoint. */
   isChanged: boolean = false
   /** What the next change of the stored session means for the audit trail. */
@@ -104,8 +99,8 @@ export class MqttSession {
   }
 
   /** QoS 2 messages that the client has not released, by packet identifier. */
-  get received(): Map<number, Received> {
-    this.#received ??= new Map()
+  get received(): ReceivedIds {
+    this.#received ??= new ReceivedIds()
     return this.#received
   }
 

@@ -98,8 +98,8 @@ export class SessionMemory {
   }
 
   #growthOf(session: MqttSession, will: Will | null): number {
-    let bytes =
-      SESSION_BYTES + 2 * session.clientId.length + lengthOfWill(will) + session.aliasBytes
+    let bytes = SESSION_BYTES + 2 * session.clientId.length + lengthOfWill(will)
+    bytes += session.aliasBytes + session.burstBytes
     for (const each of session.restored?.subscriptions ?? session.subscriptions.values())
       bytes += bytesOfSubscription(each)
     return bytes - (this.#sessions.get(session)?.bytes ?? 0)
