@@ -2,6 +2,7 @@ import * as zlib from 'node:zlib'
 import { ProtocolError } from '../errors.ts'
 import { decodeLz4, isLz4Frame } from './lz4.ts'
 import { MessageSysFlag } from './sysFlags.ts'
+import { ZSTD_MAGIC, zstdFrames } from './zstdFrames.ts'
 
 /** Size from which clients compress bodies (`DefaultMQProducer.compressMsgBodyOverHowmuch`). */
 export const COMPRESS_BODY_OVER_BYTES = 4096
@@ -34,7 +35,8 @@ export type Compression = 'ZLIB' | 'LZ4' | 'ZSTD'
 
 /** Compression by the bits of the flag; 0 is written by clients before 4.9.4. */
 const KINDS: readonly Compression[] = ['ZLIB', 'LZ4', 'ZSTD', 'ZLIB']
-const ZSTD_MAGIC = 0xfd2fb528
+/** Most zlib streams or zstd frames in one body. Each needs a new decoder, however small it is. */
+const PARTS_MAX = 256
 
 /** The formats of compressed bodies, as bits. `unknown` is not the one that its flag names. */
 export const Codec = { zlib: 1, lz4Frame: 2, lz4Block: 4, zstd: 8, unknown: 16 } as const
@@ -78,8 +80,12 @@ export function codecOf(body: Buffer, sysFlag: number): number {
   if (kind === 'LZ4')
     return body.readUInt32LE(0) < 255 * body.length ? Codec.lz4Block : Codec.unknown
   if (kind === 'ZSTD') return body.readUInt32LE(0) === ZSTD_MAGIC ? Codec.zstd : Codec.unknown
-  // RFC 1950, 2.2: the method is 8, and the first two bytes are a multiple of 31.
-  return body[0]! % 16 === 8 && body.readUInt16BE(0) % 31 === 0 ? Codec.zlib : Codec.unknown
+  return isZlibStream(body) ? Codec.zlib : Codec.unknown
+}
+
+/** RFC 1950, 2.2: the method is 8, and the first two bytes are a multiple of 31. */
+function isZlibStream(bytes: Buffer): boolean {
+  return bytes.length >= 2 && bytes[0]! % 16 === 8 && bytes.readUInt16BE(0) % 31 === 0
 }
 
 /**
@@ -101,10 +107,31 @@ export function unpackBody(
   }
 }
 
-function unpack(kind: Compression, body: Buffer, maxOutputLength: number): Buffer {
-  if (kind === 'LZ4') return decodeLz4(body, maxOutputLength)
-  // It also reads gzip, which RocketMQ's proxy stores under this flag.
-  if (kind === 'ZLIB') return zlib.unzipSync(body, { maxOutputLength })
-  if (decompressZstd === undefined) throw new Error('this Node.js has no zstd')
-  return decompressZstd(body, { maxOutputLength })
+function unpack(kind: Compression, body: Buffer, bytesMax: number): Buffer {
+  if (kind === 'LZ4') return decodeLz4(body, bytesMax)
+  const parts: Buffer[] = []
+  let maxOutputLength = bytesMax
+  const add = (plain: Buffer): void => {
+    if (parts.push(plain) > PARTS_MAX) throw new RangeError('the body has too many parts')
+    maxOutputLength -= plain.length
+  }
+  if (kind === 'ZLIB') {
+    // Other bytes after a stream are ignored, as Java's InflaterInputStream ignores them.
+    for (let rest = body; parts.length === 0 || isZlibStream(rest); ) {
+      // It also reads gzip, which RocketMQ's proxy stores under this flag.
+      const read = zlib.unzipSync(rest, { maxOutputLength, info: true }) as unknown as Unzipped
+      add(read.buffer)
+      rest = rest.subarray(read.engine.bytesWritten)
+    }
+  } else {
+    if (decompressZstd === undefined) throw new Error('this Node.js has no zstd')
+    for (const frame of zstdFrames(body)) add(decompressZstd(frame, { maxOutputLength }))
+  }
+  return parts.length === 1 ? parts[0]! : Buffer.concat(parts)
+}
+
+/** What zlib returns with `info`. `bytesWritten` counts the input that it has used. */
+interface Unzipped {
+  readonly buffer: Buffer
+  readonly engine: { readonly bytesWritten: number }
 }

@@ -1,17 +1,31 @@
 /**
- * LZ4 as Java's client sends it, in a frame (`lz4_Frame_format.md`): magic, descriptor, blocks, end
+ * LZ4 as Java's client sends it, in frames (`lz4_Frame_format.md`): magic, descriptor, blocks, end
  * mark. `rocketmq-client-rust` 1.0.0 sends one block, after its plain size as a little-endian u32.
  */
 const FRAME_MAGIC = 0x184d2204
+/** The first of 16 magic numbers. */
+const SKIPPABLE_MAGIC = 0x184d2a50
 const FLAG_BLOCK_CHECKSUM = 0x10
 const FLAG_CONTENT_SIZE = 0x08
+const FLAG_CONTENT_CHECKSUM = 0x04
 const FLAG_DICTIONARY = 0x01
 const BLOCK_STORED = 0x80000000
 const MATCH_BYTES_MIN = 4
 const GROW_BYTES = 65_536
 
 export function isLz4Frame(body: Buffer): boolean {
-  return body.length >= 4 && body.readUInt32LE(0) === FRAME_MAGIC
+  return (
+    body.length >= 8 && (body.readUInt32LE(0) === FRAME_MAGIC || skippableFrameBytes(body, 0) > 0)
+  )
+}
+
+/**
+ * Returns the size of the skippable frame at `at`, which LZ4 and zstd define alike; 0 if there is
+ * another frame. Throws RangeError if the body ends within the frame's header.
+ */
+export function skippableFrameBytes(body: Buffer, at: number): number {
+  const isSkippable = body.readUInt32LE(at) >>> 4 === SKIPPABLE_MAGIC >>> 4
+  return isSkippable ? 8 + body.readUInt32LE(at + 4) : 0
 }
 
 /**
@@ -20,25 +34,37 @@ export function isLz4Frame(body: Buffer): boolean {
  */
 export function decodeLz4(body: Buffer, bytesMax: number): Buffer {
   const out = new Output(Math.min(bytesMax, body.length * 4 + GROW_BYTES), bytesMax)
-  if (isLz4Frame(body)) return decodeFrame(body, out)
+  if (isLz4Frame(body)) return decodeFrames(body, out)
   decodeBlock(body.subarray(4), out)
   if (out.toBuffer().length !== body.readUInt32LE(0)) throw new RangeError('this is not LZ4')
   return out.toBuffer()
 }
 
-function decodeFrame(frame: Buffer, out: Output): Buffer {
-  const flags = frame.readUInt8(4)
+function decodeFrames(body: Buffer, out: Output): Buffer {
+  let at = 0
+  while (at < body.length) {
+    const skipped = skippableFrameBytes(body, at)
+    at = skipped === 0 ? decodeFrame(body, at, out) : at + skipped
+  }
+  if (at > body.length) throw new RangeError('the LZ4 body ends within a frame')
+  return out.toBuffer()
+}
+
+/** Decodes the frame that begins at `start`, and returns its end. */
+function decodeFrame(body: Buffer, start: number, out: Output): number {
+  if (body.readUInt32LE(start) !== FRAME_MAGIC) throw new RangeError('this is not an LZ4 frame')
+  const flags = body.readUInt8(start + 4)
   if (flags >> 6 !== 1) throw new RangeError(`LZ4 frames of version ${flags >> 6} are not known`)
   if ((flags & FLAG_DICTIONARY) !== 0) throw new RangeError('the LZ4 frame needs a dictionary')
-  let at = 7 + ((flags & FLAG_CONTENT_SIZE) === 0 ? 0 : 8)
+  let at = start + 7 + ((flags & FLAG_CONTENT_SIZE) === 0 ? 0 : 8)
   for (;;) {
-    const word = frame.readUInt32LE(at)
+    const word = body.readUInt32LE(at)
     at += 4
-    if (word === 0) return out.toBuffer()
+    if (word === 0) return at + ((flags & FLAG_CONTENT_CHECKSUM) === 0 ? 0 : 4)
     const stored = word >= BLOCK_STORED
     const bytes = stored ? word - BLOCK_STORED : word
-    if (at + bytes > frame.length) throw new RangeError('the LZ4 frame ends within a block')
-    const block = frame.subarray(at, at + bytes)
+    if (at + bytes > body.length) throw new RangeError('the LZ4 frame ends within a block')
+    const block = body.subarray(at, at + bytes)
     if (stored) out.literals(block, 0, bytes)
     else decodeBlock(block, out)
     at += bytes + ((flags & FLAG_BLOCK_CHECKSUM) === 0 ? 0 : 4)
