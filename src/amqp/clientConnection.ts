@@ -13,7 +13,7 @@ import {
   temporaryAddress,
   terminusOrNull
 } from './addresses.ts'
-import { ConsumerLink } from './consumerLink.ts'
+import { ConsumerLink } from './consumers/consumerLink.ts'
 import type { GatewayContext } from './context.ts'
 import { Endpoints } from './endpoints/endpoints.ts'
 import type { FrameSocket } from './frames.ts'
@@ -32,7 +32,7 @@ import {
   type Terminus
 } from './library.ts'
 import { inUseError, LinkError, notFound } from './linkError.ts'
-import { outcomeOfField } from './outcomes.ts'
+import { outcomeOfField } from './consumers/outcomes.ts'
 import { ProducerLink } from './producerLink.ts'
 import { parseSelector } from './selector.ts'
 import { distance, useSerialNumbers } from './serialNumbers.ts'

@@ -6,7 +6,7 @@ import { type GatewayMessage, ResponseCode } from '../protocol/index.ts'
 import type { Endpoints } from './endpoints/endpoints.ts'
 import { type Delivery, Descriptor, messages, type Typed, types } from './library.ts'
 import { describedBody } from './message.ts'
-import { applyOutcome, type Outcome } from './outcomes.ts'
+import { applyOutcome, type Outcome } from './consumers/outcomes.ts'
 import type { SettlementBatcher } from './settling.ts'
 
 /** Bytes of a transaction's messages, above which it can't be committed. */

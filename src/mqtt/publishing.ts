@@ -177,7 +177,7 @@ export class Publishing {
   }
 
   /** Removes the marker of a QoS 2 message, and frees the memory of a burst that has ended. */
-  #forget(id: number): void {
+  #removeMarker(id: number): void {
     const { session } = this.#connected
     session.received.delete(id)
     if (session.burstBytes > 0 && session.received.size < this.#gateway.settings.receiveMaximum) {
@@ -218,7 +218,7 @@ export class Publishing {
   }
 
   #reject(id: number, qos: QoS, reason: Reason): void {
-    this.#forget(id)
+    this.#removeMarker(id)
     // MQTT 3.1.1 has no negative acknowledgement (3.3.5).
     if (this.#connection.version !== 5) this.#connection.close(null)
     else if (qos > 0) this.#connected.client.confirm(id, qos, reason)
@@ -250,7 +250,7 @@ export class Publishing {
     // its gateway.
     const done = (): void =>
       this.#connection.send({ cmd: 'pubcomp', messageId, reasonCode: Reason.SUCCESS })
-    this.#forget(messageId)
+    this.#removeMarker(messageId)
     if (received === undefined || !session.isDurable) {
       done()
       return

@@ -22,8 +22,8 @@ export async function printText(
   options: unknown,
   onResult?: ResultListener
 ): Promise<void> {
-  // Scripts get the lines of a body as RocketMQ prints them. A person must be able to tell them from
-  // the next message.
+  // Scripts get the lines of a body as RocketMQ prints them. A person must be able to tell them
+  // from the next message.
   const multiline = context.io.isStdoutTerminal === true ? printableBlock : printableLines
   let head = command.head?.(options) ?? ''
   let first: unknown

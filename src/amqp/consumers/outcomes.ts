@@ -1,6 +1,6 @@
 /** What a consumer's delivery state means for its message (AMQP 1.0 part 3, 3.4). */
-import type { Feed, Item } from '../gateway/index.ts'
-import { Descriptor, messages, OtherOutcome, type Typed } from './library.ts'
+import type { Feed, Item } from '../../gateway/index.ts'
+import { Descriptor, messages, OtherOutcome, type Typed } from '../library.ts'
 
 /** `failed` is like `released`, but counts as a delivery. */
 export type Outcome = 'accepted' | 'dead' | 'released' | 'failed'
