@@ -44,6 +44,9 @@ export type ResponseCode = (typeof ResponseCode)[keyof typeof ResponseCode]
 /** RocketMQ's remark for a send that was not committed in time. It may still be stored. */
 export const NOT_COMMITTED_REMARK = 'in-sync replicas not enough'
 
+/** RocketMQ's remark for a transaction that has ended already, or never existed. */
+export const NO_TRANSACTION_REMARK = 'Find prepared transaction message failed'
+
 /** Remarks of a SYSTEM_ERROR for a change that the log may accept if it is repeated. */
 export const TransientRemark = {
   busy: 'too many commands are pending: try again',

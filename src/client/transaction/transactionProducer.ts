@@ -1,14 +1,5 @@
 import { extended, pause } from '../../platform/index.ts'
-import {
-  MessageProperty,
-  MessageSysFlag,
-  parseOffsetMessageId,
-  type RemotingCommand,
-  RequestCode,
-  type RequestOf,
-  ResponseCode,
-  requestOf
-} from '../../protocol/index.ts'
+import { MessageProperty, MessageSysFlag, parseOffsetMessageId, type RemotingCommand, RequestCode, type RequestOf, ResponseCode, requestOf, NO_TRANSACTION_REMARK } from '../../protocol/index.ts'
 import type { Connection } from '../../remoting/index.ts'
 import { MessageAdmin } from '../admin/adminMessages.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
@@ -27,8 +18,6 @@ const END_WITHIN_MS = 5_000
 const END_PAUSE_MS = 100
 /** Timeout of the response to END_TRANSACTION, ms. */
 const END_TIMEOUT_MS = 3_000
-/** Remark of `EndTransactionProcessor` for a half message that no longer exists. */
-const NOT_FOUND = /^Find prepared transaction message failed/
 /** Pause between attempts to start, ms. */
 const START_RETRY_MS = 1_000
 /** Maximum number of concurrent check-backs. The broker repeats any that are dropped. */
@@ -319,7 +308,7 @@ export class TransactionProducer extends Producer {
       .send(address, command, END_TIMEOUT_MS)
       .catch(nullOnCode('TIMEOUT'))
     if (response === null || response.code === ResponseCode.SUCCESS) return false
-    if (!NOT_FOUND.test(response.remark ?? ''))
+    if (response.remark?.startsWith(NO_TRANSACTION_REMARK) !== true)
       throw rejectionError(address, response.code, response.remark)
     if (verdict === 'rollback') return false
     // A check, or an attempt whose response was lost, may have committed it.

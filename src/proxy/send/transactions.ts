@@ -1,12 +1,7 @@
 import { ClientError } from '../../client/index.ts'
 import { readMessages, withFailoverRetries } from '../../client/parts.ts'
 import { reasonOf } from '../../platform/index.ts'
-import {
-  type FieldTexts,
-  MessageSysFlag,
-  type RemotingCommand,
-  RequestCode
-} from '../../protocol/index.ts'
+import { type FieldTexts, MessageSysFlag, type RemotingCommand, RequestCode, NO_TRANSACTION_REMARK } from '../../protocol/index.ts'
 import { userOf } from '../access.ts'
 import { clientMessage } from '../clientMessage.ts'
 import type { ProxyClient } from '../clients/client.ts'
@@ -61,11 +56,11 @@ export class ProxyTransactions {
         })
       } catch (error) {
         const isRejected = error instanceof ClientError && error.code === 'REFUSED'
-        // A transaction ends once. If a response was lost, the retry finds nothing to end.
-        if (!(isRejected && mayBeDone)) {
-          mayBeDone ||= !isRejected
-          throw error
-        }
+        // A transaction ends once. If a response was lost, the retry finds nothing to end. Any
+        // other rejection, such as that of a former leader, says nothing about the first attempt.
+        if (mayBeDone && isRejected && error.message.includes(NO_TRANSACTION_REMARK)) return
+        mayBeDone ||= !isRejected
+        throw error
       }
     })
     return { status: OK }

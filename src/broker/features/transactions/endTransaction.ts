@@ -1,6 +1,6 @@
 import { topicNeed } from '../../../access/index.ts'
 import type { MemoryReservation } from '../../../platform/index.ts'
-import type { Sender } from '../../../protocol/index.ts'
+import { type Sender, NO_TRANSACTION_REMARK } from '../../../protocol/index.ts'
 import {
   getQueueOffset,
   MessageProperty,
@@ -22,7 +22,6 @@ import type { TransactionCloser } from './endings.ts'
 import { committedMessage, type HalfMessage, mayResolve, readHalf } from './halfMessage.ts'
 import { countEnded } from './metrics.ts'
 
-const NOT_FOUND = 'Find prepared transaction message failed'
 const IMMUNITY_NAME = Buffer.from(MessageProperty.CHECK_IMMUNITY_TIME_IN_SECONDS)
 
 interface EndRequest {
@@ -100,7 +99,7 @@ async function applyDecision(
   )
   const half = bytes === null ? null : readHalf(bytes)
   if (half === null || half.realTopic !== (end.onlyOfTopic ?? half.realTopic))
-    return response(ResponseCode.SYSTEM_ERROR, NOT_FOUND)
+    return response(ResponseCode.SYSTEM_ERROR, NO_TRANSACTION_REMARK)
   const rejection =
     broker.gate.checkPermissions(end.sender, [topicNeed(half.realTopic, PUB)], true) ??
     rejectionOf(end, half, broker)
@@ -126,7 +125,7 @@ async function applyDecision(
     countEnded(broker, half.realTopic, end.commits)
     return response(ResponseCode.SUCCESS)
   }
-  if (ending === 'notInDoubt') return response(ResponseCode.SYSTEM_ERROR, NOT_FOUND)
+  if (ending === 'notInDoubt') return response(ResponseCode.SYSTEM_ERROR, NO_TRANSACTION_REMARK)
   return rejected(ending.open)
 }
 
