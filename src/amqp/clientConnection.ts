@@ -14,6 +14,7 @@ import {
   terminusOrNull
 } from './addresses.ts'
 import { ConsumerLink } from './consumers/consumerLink.ts'
+import { outcomeOfField } from './consumers/outcomes.ts'
 import type { GatewayContext } from './context.ts'
 import { Endpoints } from './endpoints/endpoints.ts'
 import type { FrameSocket } from './frames.ts'
@@ -32,7 +33,6 @@ import {
   type Terminus
 } from './library.ts'
 import { inUseError, LinkError, notFound } from './linkError.ts'
-import { outcomeOfField } from './consumers/outcomes.ts'
 import { ProducerLink } from './producerLink.ts'
 import { parseSelector } from './selector.ts'
 import { distance, useSerialNumbers } from './serialNumbers.ts'

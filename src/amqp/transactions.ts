@@ -3,10 +3,10 @@ import type { AtomicBatch, Feed, Item, StoreRejection } from '../gateway/index.t
 import { isPopped } from '../gateway/index.ts'
 import { type Clock, endOfTick, type MemoryShare } from '../platform/index.ts'
 import { type GatewayMessage, ResponseCode } from '../protocol/index.ts'
+import { applyOutcome, type Outcome } from './consumers/outcomes.ts'
 import type { Endpoints } from './endpoints/endpoints.ts'
 import { type Delivery, Descriptor, messages, type Typed, types } from './library.ts'
 import { describedBody } from './message.ts'
-import { applyOutcome, type Outcome } from './consumers/outcomes.ts'
 import type { SettlementBatcher } from './settling.ts'
 
 /** Bytes of a transaction's messages, above which it can't be committed. */

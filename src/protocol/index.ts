@@ -74,7 +74,12 @@ export { textsOf } from './requests/fields.ts'
 export * from './requests/permission.ts'
 export * from './requests/registry.ts'
 export * from './requests/sender.ts'
-export { NO_TRANSACTION_REMARK, NOT_COMMITTED_REMARK, ResponseCode, TransientRemark } from './responseCodes.ts'
+export {
+  NO_TRANSACTION_REMARK,
+  NOT_COMMITTED_REMARK,
+  ResponseCode,
+  TransientRemark
+} from './responseCodes.ts'
 export * from './signature.ts'
 export * from './storedMessage.ts'
 export * from './storedMessageBytes.ts'

@@ -4,9 +4,9 @@ import type { Clock } from '../../platform/index.ts'
 import type { FrameSocket } from '../frames.ts'
 import { type Delivery, OtherOutcome, type Sender } from '../library.ts'
 import { type Destination, encodeMessage, isExpired, lookupOf } from '../message.ts'
-import { applyOutcome, type Outcome, outcomeOf, transactionalOf } from './outcomes.ts'
 import type { parseSelector } from '../selector.ts'
 import type { AmqpTransactions } from '../transactions.ts'
+import { applyOutcome, type Outcome, outcomeOf, transactionalOf } from './outcomes.ts'
 
 /** The settle mode in which messages are sent pre-settled, as for a browser. */
 const PRE_SETTLED = 1

@@ -1,5 +1,15 @@
 import { extended, pause } from '../../platform/index.ts'
-import { MessageProperty, MessageSysFlag, parseOffsetMessageId, type RemotingCommand, RequestCode, type RequestOf, ResponseCode, requestOf, NO_TRANSACTION_REMARK } from '../../protocol/index.ts'
+import {
+  MessageProperty,
+  MessageSysFlag,
+  NO_TRANSACTION_REMARK,
+  parseOffsetMessageId,
+  type RemotingCommand,
+  RequestCode,
+  type RequestOf,
+  ResponseCode,
+  requestOf
+} from '../../protocol/index.ts'
 import type { Connection } from '../../remoting/index.ts'
 import { MessageAdmin } from '../admin/adminMessages.ts'
 import type { ClientInstance } from '../cluster/instance.ts'

@@ -1,7 +1,13 @@
 import { ClientError } from '../../client/index.ts'
 import { readMessages, withFailoverRetries } from '../../client/parts.ts'
 import { reasonOf } from '../../platform/index.ts'
-import { type FieldTexts, MessageSysFlag, type RemotingCommand, RequestCode, NO_TRANSACTION_REMARK } from '../../protocol/index.ts'
+import {
+  type FieldTexts,
+  MessageSysFlag,
+  NO_TRANSACTION_REMARK,
+  type RemotingCommand,
+  RequestCode
+} from '../../protocol/index.ts'
 import { userOf } from '../access.ts'
 import { clientMessage } from '../clientMessage.ts'
 import type { ProxyClient } from '../clients/client.ts'

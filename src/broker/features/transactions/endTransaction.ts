@@ -1,14 +1,15 @@
 import { topicNeed } from '../../../access/index.ts'
 import type { MemoryReservation } from '../../../platform/index.ts'
-import { type Sender, NO_TRANSACTION_REMARK } from '../../../protocol/index.ts'
 import {
   getQueueOffset,
   MessageProperty,
   MessageSysFlag,
+  NO_TRANSACTION_REMARK,
   PUB,
   type RemotingCommand,
   ResponseCode,
   response,
+  type Sender,
   storedPropertyOf
 } from '../../../protocol/index.ts'
 import { type AppendRejection, DeliveryPool, QuotaUsage } from '../../../store/index.ts'
