@@ -7,6 +7,8 @@ export const TEMPORARY_TOPIC = GatewayTopic.JMS
 const TEMPORARY = /^temporary-(queue|topic):([\w-]{1,64})$/
 /** Other brokers treat these as wildcards; here, such a destination would stay empty. */
 const WILDCARDS = /[*#>]/
+/** No topic's name is longer. Escaping only lengthens a name, and is slow for a long one. */
+const LENGTH_MAX = 255
 
 /** A destination as clients name it. */
 export interface Address {
@@ -24,6 +26,7 @@ export function addressOf(text: string, capabilities: Terminus['capabilities']):
     const [, kind, tag] = temporary
     return { text, rocketTopic: TEMPORARY_TOPIC, tag: tag!, isTopic: kind === 'topic' }
   }
+  if (text.length > LENGTH_MAX) return topicProblemText('tooLong')
   if (WILDCARDS.test(text)) return `wildcards are not supported in names: ${text}`
   const rocketTopic = rocketTopicOf(text)
   const problem = topicProblem(rocketTopic)

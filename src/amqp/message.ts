@@ -334,8 +334,16 @@ export function lookupOf(message: ReceivedMessage): Lookup {
   return name => {
     const cached = values.get(name)
     if (cached !== undefined) return cached
-    lookup ??= readLookup(message)
-    const value = lookup(name)
+    let value: Value
+    try {
+      lookup ??= readLookup(message, sectionsOf(message))
+      value = lookup(name)
+    } catch {
+      // Any RocketMQ producer can store sections that are malformed. An exception would stop the
+      // gateway at each delivery, so selectors see the message as that of such a producer.
+      lookup = readLookup(message, null)
+      value = lookup(name)
+    }
     if (values.size < CACHED_VALUES_MAX) values.set(name, value)
     return value
   }
@@ -360,8 +368,7 @@ function listOf(value: unknown): readonly unknown[] {
   return Array.isArray(value) ? value : []
 }
 
-function readLookup(message: ReceivedMessage): Lookup {
-  const sections = sectionsOf(message)
+function readLookup(message: ReceivedMessage, sections: Buffer | null): Lookup {
   const bytes = sections ?? Buffer.alloc(0)
   const parts = partsOf(bytes)
   const find = (section: Section): Typed | undefined => {

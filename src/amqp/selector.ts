@@ -1,4 +1,5 @@
 /** JMS message selectors (Jakarta Messaging 3.1, 3.8), a subset of SQL92. */
+import { compileLike } from './like.ts'
 
 /** Value of a header or property; null for a missing one. */
 export type Value = string | number | boolean | null
@@ -149,10 +150,11 @@ class Parser {
     if (!this.#take('LIKE')) return null
     const pattern = this.#literal()
     const escaping = this.#take('ESCAPE') ? this.#literal() : ''
-    const parts = likeParts(pattern, escaping)
+    if (escaping.length > 1) throw new SelectorError('ESCAPE needs a single character')
+    const isLike = compileLike(pattern, escaping)
     return lookup => {
       const value = left(lookup)
-      return value === null ? null : typeof value === 'string' && isLike(value, parts)
+      return value === null ? null : typeof value === 'string' && isLike(value)
     }
   }
 
@@ -254,51 +256,4 @@ function arithmetic(
     const [x, y] = [a(lookup), b(lookup)]
     return typeof x === 'number' && typeof y === 'number' ? run(x, y) : null
   }
-}
-
-/** Returns a pattern's characters; null for `%`, empty for `_`. */
-function likeParts(pattern: string, escaping: string): (string | null)[] {
-  if (escaping.length > 1) throw new SelectorError('ESCAPE needs a single character')
-  const parts: (string | null)[] = []
-  let isEscaped = false
-  for (const character of pattern) {
-    if (!isEscaped && character === escaping) {
-      isEscaped = true
-      continue
-    }
-    parts.push(
-      isEscaped ? character : character === '%' ? null : character === '_' ? '' : character
-    )
-    isEscaped = false
-  }
-  return parts
-}
-
-/** Matches in time proportional to the product of both lengths, unlike a regular expression. */
-function isLike(text: string, parts: readonly (string | null)[]): boolean {
-  const characters = [...text]
-  let at = 0
-  let part = 0
-  /**
-   * The position after the last `%`, and where the text continues if that matches one more
-   * character.
-   */
-  let back = -1
-  let next = 0
-  while (at < characters.length) {
-    const expected = parts[part]
-    if (expected === null) {
-      back = part += 1
-      next = at
-    } else if (expected !== undefined && (expected === '' || expected === characters[at])) {
-      part += 1
-      at += 1
-    } else if (back >= 0) {
-      part = back
-      next += 1
-      at = next
-    } else return false
-  }
-  while (parts[part] === null) part += 1
-  return part === parts.length
 }

@@ -5,6 +5,10 @@
 
 /** Limits recursion. */
 const DEPTH_MAX = 64
+/** Fields of the longest list that AMQP defines for a message, the section `properties`. */
+const FIELDS_MAX = 13
+/** Maximum items of the lists, maps and arrays of a message. */
+const VALUES_MAX = 1_048_576
 const DESCRIBED = 0x00
 const BYTES_SHORT = 0xa
 const BYTES_LONG = 0xb
@@ -24,40 +28,74 @@ for (const code of Buffer.from(
 
 export class MessageError extends Error {}
 
-/** Returns the end of the value at `at`. Throws a MessageError if the value is malformed. */
-export function endOf(bytes: Buffer, at: number, depth = 0): number {
-  return bytes[at] === DESCRIBED
-    ? endOf(bytes, endOf(bytes, at + 1, depth + 1), depth + 1)
-    : endOfContent(bytes, at + 1, bytes[at] ?? DESCRIBED, depth)
+/** Limits the values that are visited, because a few megabytes can encode millions. */
+export class ValueBudget {
+  readonly #max: number
+  #spent = 0
+
+  constructor(max: number = VALUES_MAX) {
+    this.#max = max
+  }
+
+  /** Throws a MessageError beyond the limit. */
+  spend(values: number): void {
+    this.#spent += values
+    if (this.#spent > this.#max) throw new MessageError(`it has more than ${this.#max} values`)
+  }
+}
+
+/**
+ * Returns the end of the value at `at`. Throws a MessageError if the value is malformed, or its
+ * items exceed the budget.
+ */
+export function endOf(bytes: Buffer, at: number, budget = new ValueBudget(), depth = 0): number {
+  if (depth > DEPTH_MAX) throw malformed()
+  if (bytes[at] !== DESCRIBED)
+    return endOfContent(bytes, at + 1, bytes[at] ?? DESCRIBED, budget, depth)
+  budget.spend(1)
+  return endOf(bytes, endOf(bytes, at + 1, budget, depth + 1), budget, depth + 1)
 }
 
 /** Returns the end of a value whose type code precedes `at`, or precedes its array. */
-function endOfContent(bytes: Buffer, at: number, code: number, depth: number): number {
+function endOfContent(
+  bytes: Buffer,
+  at: number,
+  code: number,
+  budget: ValueBudget,
+  depth: number
+): number {
   if (KNOWN[code] !== 1 || depth > DEPTH_MAX) throw malformed()
   const kind = code >> 4
   const end =
     kind < BYTES_SHORT
       ? at + FIXED_BYTES[kind]!
       : kind > BYTES_LONG
-        ? endOfItems(bytes, at, code, depth + 1)
+        ? endOfItems(bytes, at, code, budget, depth + 1)
         : at + (kind === BYTES_SHORT ? 1 : 4) + sizeAt(bytes, at, kind === BYTES_LONG)
   if (end > bytes.length) throw malformed()
   return end
 }
 
-function endOfItems(bytes: Buffer, at: number, code: number, depth: number): number {
+function endOfItems(
+  bytes: Buffer,
+  at: number,
+  code: number,
+  budget: ValueBudget,
+  depth: number
+): number {
   const isLong = (code & IS_LONG) !== 0
   const width = isLong ? 4 : 1
   const end = at + width + sizeAt(bytes, at, isLong)
   const count = sizeAt(bytes, at + width, isLong)
+  budget.spend(count)
   let next = at + 2 * width
-  if (code < ARRAY_FIRST) for (let i = 0; i < count; i++) next = endOf(bytes, next, depth)
+  if (code < ARRAY_FIRST) for (let i = 0; i < count; i++) next = endOf(bytes, next, budget, depth)
   else {
-    while (bytes[next] === DESCRIBED) next = endOf(bytes, next + 1, depth)
+    for (; bytes[next] === DESCRIBED; budget.spend(1)) next = endOf(bytes, next + 1, budget, depth)
     const type = bytes[next++] ?? DESCRIBED
     // The size has to bound the number of values.
     if (FIXED_BYTES[type >> 4] === 0 && count > 0) throw malformed()
-    for (let i = 0; i < count; i++) next = endOfContent(bytes, next, type, depth)
+    for (let i = 0; i < count; i++) next = endOfContent(bytes, next, type, budget, depth)
   }
   if (next !== end) throw malformed()
   return end
@@ -112,13 +150,13 @@ export function simpleAt(bytes: Buffer, at: number): Simple {
   }
 }
 
-/** Returns the simple values of a list that was checked by `endOf`; empty if there is no list. */
+/** Returns the first simple values of a list that `endOf` has checked; empty if there is no list. */
 export function simpleFieldsAt(bytes: Buffer, at: number): Simple[] {
   const fields: Simple[] = []
   const code = bytes[at]
   if (code !== 0xc0 && code !== 0xd0) return fields
   const width = code === 0xd0 ? 4 : 1
-  const count = sizeAt(bytes, at + 1 + width, code === 0xd0)
+  const count = Math.min(FIELDS_MAX, sizeAt(bytes, at + 1 + width, code === 0xd0))
   for (let i = 0, next = at + 1 + 2 * width; i < count; i++, next = endOf(bytes, next))
     fields.push(simpleAt(bytes, next))
   return fields

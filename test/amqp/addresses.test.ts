@@ -33,3 +33,7 @@ t.test('queues do not share a group', async t => {
   t.equal(new Set(queues.map(topicOf).map(queueGroup)).size, queues.length)
   t.equal(queueGroup('orders'), 'JMS-orders')
 })
+
+t.test('a long name is rejected without being escaped or quoted', async t => {
+  t.match(topicOf('a.*'.repeat(300_000)), /^rejected: The specified topic is longer/)
+})

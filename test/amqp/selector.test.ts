@@ -1,9 +1,11 @@
 // tier: default
+import process from 'node:process'
 import rhea from 'rhea'
 import t from 'tap'
 import { lookupOf, parseSentMessage } from '../../src/amqp/message.ts'
 import { parseSelector, type Value } from '../../src/amqp/selector.ts'
 import type { ReceivedMessage } from '../../src/client/index.ts'
+import { SeededRandom } from '../helpers/seededRandom.ts'
 
 const values: Record<string, Value> = {
   colour: 'red',
@@ -87,4 +89,42 @@ t.test('a message without a header is not persistent', async t => {
     return lookupOf({ properties: new Map(properties) } as never)('JMSDeliveryMode')
   }
   t.strictSame(['', '005370c0020141'].map(modeOf), ['NON_PERSISTENT', 'PERSISTENT'])
+})
+
+t.test('LIKE agrees with a regular expression', async t => {
+  const random = new SeededRandom(1)
+  const differing: string[] = []
+  for (let n = 0; n < 1_000; n++) {
+    const characters = random.list(0, random.pick([4, 90]), () => random.pick([...'aaab😀']))
+    const text = characters.join('')
+    const changes = random.pick([1 / 2, 1 / 30])
+    const pattern = characters
+      .map(own => (random.chance(changes) ? random.pick(['_', '_', '', 'b']) : own))
+      .toSpliced(random.pick([0, 0, 1]), random.below(3), random.pick(['%', '%', '']))
+      .toSpliced(random.below(100), random.below(3), random.pick(['%', '%', '']))
+      .join('')
+    const expected = new RegExp(`^${pattern.replaceAll('_', '.').replaceAll('%', '.*')}$`, 'u')
+    if (parseSelector(`a LIKE '${pattern}'`)(() => text) !== expected.test(text))
+      differing.push(`${text} LIKE ${pattern}`)
+  }
+  t.strictSame(differing, [])
+})
+
+t.test('LIKE does not backtrack through a long text', async t => {
+  const text = 'x'.repeat(100_000)
+  const before = process.cpuUsage()
+  for (const end of ['y', 'y%'])
+    t.notOk(parseSelector(`a LIKE '%${'x_'.repeat(4_000)}${end}'`)(() => text))
+  t.ok(process.cpuUsage(before).user < 2_000_000, 'backtracking takes many seconds')
+})
+
+t.test("a message with malformed sections is selected like a RocketMQ producer's", async t => {
+  // The message id is a map that cannot be converted to text.
+  const unprintable = '005373c00f01c10c02a108746f537472696e6741'
+  for (const hex of ['ff', '00537440', unprintable]) {
+    const sections = Buffer.from(hex, 'hex').toString('base64')
+    const properties = new Map(Object.entries({ amqpSections: sections, colour: 'red' }))
+    const lookup = lookupOf({ properties, messageId: 'id' } as unknown as ReceivedMessage)
+    t.strictSame([lookup('JMSMessageID'), lookup('colour')], ['id', 'red'], hex)
+  }
 })
