@@ -102,3 +102,37 @@ t.test('frequent packets are read and written as the codec would', async t => {
     }
   }
 })
+
+t.test('a packet with too many items is rejected, and the next connection is read', async t => {
+  const reader = new PacketReader(4 * 1024 * 1024)
+  const outcome = (packet: Packet): string[] => {
+    const found: string[] = []
+    reader.read(encodePacket(packet, 5), {
+      version: 5,
+      partial: null,
+      packet: ({ cmd }) => found.push(cmd),
+      malformed: ({ message }) => found.push(message)
+    })
+    return found
+  }
+  const tooMany = ['the packet has too many filters or properties']
+  const names = (length: number): string[] => Array.from({ length }, () => 'a')
+  const subscribe = (filters: number): Packet => {
+    const subscriptions = names(filters).map(topic => ({ topic, qos: 0 as const }))
+    return { cmd: 'subscribe', messageId: 1, subscriptions }
+  }
+  t.strictSame(outcome(subscribe(16_385)), tooMany)
+  for (const turn of ['first', 'second'])
+    t.strictSame(outcome(subscribe(10_000)), ['subscribe'], turn)
+  const unsubscriptions = names(32_769)
+  t.strictSame(outcome({ cmd: 'unsubscribe', messageId: 1, unsubscriptions }), tooMany)
+  const properties = { userProperties: { a: names(11_000) } }
+  t.strictSame(outcome({ cmd: 'disconnect', properties }), tooMany)
+  for (const cmd of ['suback', 'unsuback'] as const)
+    t.strictSame(outcome({ cmd, messageId: 1, granted: [0] }), ['only servers send this packet'])
+})
+
+t.test('a flood of pings is malformed', async t => {
+  t.equal(read(4, 'c000'.repeat(1_024)).at(-1), 'pingreq')
+  t.strictSame(read(4, 'c000'.repeat(30_000)).slice(1_023), ['pingreq', 'malformed'])
+})

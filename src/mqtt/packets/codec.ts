@@ -9,6 +9,27 @@ interface Reading {
   readonly packet: { readonly cmd: string | null; readonly length: number }
 }
 
+/** The library's private methods that read the items of a packet's lists. */
+type ItemReaders = Record<
+  '_parseByte' | '_parseString' | '_parseSuback' | '_parseUnsuback',
+  () => unknown
+>
+
+/**
+ * Maximum strings and option bytes in a packet: 16 384 filters, or some 10 000 user properties. The
+ * library would spend a second on the million that fit into 4 MiB.
+ */
+const ITEMS_MAX = 32_768
+
+/**
+ * Maximum packets without an identifier or topic, such as PINGREQ, in one read. A client waits for
+ * the response to each, and the 32 768 that fit into a read would delay all other clients.
+ */
+const EMPTY_PACKETS_MAX = 1_024
+
+/** Ends the library's work on a packet. */
+class ParseAbort extends Error {}
+
 /** Receives the packets of one connection. */
 export interface PacketReceiver {
   /** null before CONNECT. */
@@ -83,12 +104,19 @@ export class PacketParser {
   isReusable: boolean
   /** Bytes that it holds of an incomplete packet. */
   bufferedBytes = 0
+  /** Items that were read of the current packet. */
+  #items = 0
+  #emptyPackets = 0
 
   constructor(version: Version | null, packetBytesMax: number) {
     this.version = version
     this.isReusable = version !== null
     this.#parser = parser(version === null ? {} : { protocolVersion: version })
+    this.#limitItems(this.#parser as unknown as ItemReaders)
     this.#parser.on('packet', packet => {
+      this.#items = 0
+      if ((packet.length ?? 0) < 2 && ++this.#emptyPackets > EMPTY_PACKETS_MAX)
+        throw new ParseAbort('the client floods with empty packets')
       if (packet.cmd === 'connect') this.isReusable = false
       if ((packet.length ?? 0) > packetBytesMax)
         this.#receiver?.malformed(new PacketTooLargeError())
@@ -96,14 +124,43 @@ export class PacketParser {
         this.#receiver?.malformed(new Error('a field is truncated, repeated or not allowed'))
       else this.#receiver?.packet(packet)
     })
-    this.#parser.on('error', error => this.#receiver?.malformed(error as Error))
+    this.#parser.on('error', error => {
+      this.#items = 0
+      this.#receiver?.malformed(error as Error)
+    })
+  }
+
+  #limitItems(readers: ItemReaders): void {
+    for (const name of ['_parseByte', '_parseString'] as const) {
+      const read = readers[name].bind(readers)
+      readers[name] = () => {
+        if (++this.#items <= ITEMS_MAX) return read()
+        throw new ParseAbort('the packet has too many filters or properties')
+      }
+    }
+    // The library reads their lists without those methods.
+    for (const name of ['_parseSuback', '_parseUnsuback'] as const)
+      readers[name] = () => {
+        throw new ParseAbort('only servers send this packet')
+      }
   }
 
   /** Returns the size of the incomplete packet, or 0 if there is none. */
   parse(bytes: Buffer, receiver: PacketReceiver): number {
     this.#receiver = receiver
-    const rest = this.#parser.parse(bytes)
-    this.#receiver = null
+    this.#emptyPackets = 0
+    let rest: number
+    try {
+      rest = this.#parser.parse(bytes)
+    } catch (error) {
+      if (!(error instanceof ParseAbort)) throw error
+      // The library is in the middle of the packet, which would garble another connection's.
+      this.isReusable = false
+      receiver.malformed(error)
+      return 0
+    } finally {
+      this.#receiver = null
+    }
     this.bufferedBytes = rest
     const { cmd, length } = (this.#parser as unknown as Reading).packet
     return cmd === null && rest === 0 ? 0 : Math.max(length, rest, 1)
