@@ -114,7 +114,7 @@ export interface AddressRange {
 
 /** @throws AuthError */
 export function parseRange(text: string): AddressRange {
-  const [address = '', prefixLength, ...more] = text.split('/')
+  const [address = '', prefixLength, ...more] = text.split('/', 3)
   try {
     const ip = encodeAddress(address)
     const bits = prefixLength === undefined ? ip.length * 8 : Number(prefixLength)

@@ -64,6 +64,8 @@ export function isHost(text: string): boolean {
 
 /** 4 or 16 bytes. */
 export function encodeAddress(address: string): Buffer {
+  // Splitting a text of megabytes at its colons would take more memory than a server may have.
+  if (address.length > 255) throw new RangeError('the text is too long for an IP address')
   const plain = address.replace(/%.*$/, '')
   const mapped = /^::ffff:(\d+\.\d+\.\d+\.\d+)$/i.exec(plain)
   const v4 = encodeV4(mapped?.[1] ?? plain)

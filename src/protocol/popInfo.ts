@@ -212,8 +212,14 @@ export function decodeLiteAcks(body: Buffer | null, max: number): LiteAck[] {
   })
 }
 
+/** A response has at most a record for each message, and one for its queue. */
+const RECORDS_MAX = 8 * BULK_POP_MESSAGES_MAX
+
 function records(text: string): string[][] {
-  return text === '' ? [] : text.split(';').map(record => record.split(' '))
+  const texts = text === '' ? [] : text.split(';', RECORDS_MAX + 1)
+  if (texts.length > RECORDS_MAX || text.length > 64 * RECORDS_MAX)
+    throw new ProtocolError('LMQ_BAD_HEADER', 'too many POP offsets')
+  return texts.map(record => record.split(' ', 3))
 }
 
 /** Returns NaN unless the text is 1 to 16 digits, perhaps after a minus sign. */

@@ -172,7 +172,9 @@ export class IndexReader {
   read(block: Buffer, visit: (message: this) => void): void {
     this.#block = block
     this.#hashesEnd = HEADER_BYTES + block.readUInt32BE(0)
-    this.#rows = inflateRawSync(block.subarray(HEADER_BYTES, this.#hashesEnd))
+    this.#rows = inflateRawSync(block.subarray(HEADER_BYTES, this.#hashesEnd), {
+      maxOutputLength: BLOCK_BYTES + SLACK_BYTES
+    })
     for (this.#at = 0; this.#at < this.#rows.length; visit(this)) {
       const queue = this.#queues[this.#take()] ?? this.#takeQueue()
       this.topic = queue.topic

@@ -39,3 +39,11 @@ for (const [added, read] of [
     }
     t.ok(Buffer.concat(found).equals(Buffer.concat(messages)))
   })
+
+t.test('a record with a damaged length is rejected before it fills the memory', async t => {
+  const records = new RecordBuffer(recordAt, 0)
+  const part = Buffer.alloc(1024 * 1024, 0x7f)
+  t.throws(() => {
+    for (let n = 0; n < 40; n++) records.add(part)
+  }, /no valid message at 0/)
+})

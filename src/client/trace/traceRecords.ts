@@ -156,8 +156,14 @@ export interface MessageTrace {
 export function readTraces(body: string, messageId: string, bornHost: string): MessageTrace[] {
   const clientAddress = bornHost.slice(0, bornHost.lastIndexOf(':'))
   const traces: MessageTrace[] = []
-  for (const text of body.split(RECORD_END)) {
-    const fields = text.split(FIELD_END)
+  // Any client can write megabytes of separators here, so only records with the id are split.
+  for (let end = -1, n = 0; n < RECORDS_MAX; n++) {
+    const idAt = body.indexOf(FIELD_END + messageId + FIELD_END, end + 1)
+    if (idAt < 0) break
+    const start = body.lastIndexOf(RECORD_END, idAt) + 1
+    end = body.indexOf(RECORD_END, idAt)
+    if (end < 0) end = body.length
+    const fields = body.slice(start, end).split(FIELD_END, PUB.success + 1)
     const at = fields[0] === 'Pub' ? PUB : fields[0] === 'SubAfter' ? SUB_AFTER : null
     if (at === null || fields[at.messageId] !== messageId) continue
     // Clients before 4.8 write no offset id before `success`.
@@ -174,6 +180,8 @@ export function readTraces(body: string, messageId: string, bornHost: string): M
   return traces
 }
 
+/** Maximum records about one message that are read from one body. */
+const RECORDS_MAX = 4_096
 /** Positions of the fields in these two types of records. */
 const PUB = { timeMs: 1, group: 3, messageId: 5, costMs: 10, success: 13 }
 const SUB_AFTER = { messageId: 2, costMs: 3, success: 4, timeMs: 7, group: 8 }

@@ -54,9 +54,12 @@ export function otherQueuesText(all: readonly Omit<RepeatedQueues, 'topicSysFlag
     .join(';')
 }
 
+/** Far more broker groups than a cluster has. */
+const OTHER_GROUPS_MAX = 4_096
+
 /** Parses the value of `OTHER_QUEUES`, and skips its invalid parts. */
 export function parseOtherQueues(text: string): RepeatedQueues[] {
-  return text.split(';').flatMap(part => {
+  return text.split(';', OTHER_GROUPS_MAX).flatMap(part => {
     const [, brokerName, read, write, perm, repeats] =
       /^(.{1,255}):(\d{1,5}):(\d{1,5}):(\d)(?:\*(.+))?$/.exec(part) ?? []
     if (brokerName === undefined) return []

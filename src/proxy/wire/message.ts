@@ -9,10 +9,10 @@ protobuf.util.Long = null as never
 protobuf.configure()
 
 /**
- * Maximum number of fields in a message, including nested ones: each takes memory, however short it
- * is.
+ * Maximum number of fields in a message, including nested ones: each takes memory and time, however
+ * short it is. It suffices for a batch of 10 000 messages.
  */
-const FIELDS_MAX = 500_000
+const FIELDS_MAX = 200_000
 
 class BoundedReader extends protobuf.BufferReader {
   #fields = 0

@@ -5,6 +5,8 @@ import { WireError } from './frame.ts'
 
 /** Maximum number of members in a configuration entry. */
 const MEMBERS_MAX = 64
+/** Checked first, because the library allocates all members before they can be counted. */
+const BYTES_MAX = MEMBERS_MAX * 2_048
 const ROLE_VOTER = 0
 const ROLE_LEARNER = 1
 
@@ -39,6 +41,7 @@ export function encodeConfiguration(configuration: Configuration): Uint8Array {
 
 /** Throws WireError if `body` is not a configuration. */
 export function decodeConfiguration(body: Buffer): Configuration {
+  if (body.length > BYTES_MAX) throw new WireError(`a configuration of ${body.length} bytes`)
   let parsed: Parsed
   try {
     parsed = configurationType.decode(body) as unknown as Parsed

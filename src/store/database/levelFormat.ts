@@ -99,6 +99,11 @@ export interface LevelLog {
   readonly hasLaterRecords: boolean
 }
 
+/** Whether the bytes from `at` on are zeros: the first is, and each equals its successor. */
+function isZeroFrom(file: Buffer, at: number): boolean {
+  return file[at] === 0 && file.subarray(at, -1).equals(file.subarray(at + 1))
+}
+
 /** Reads the records of a log or a manifest. */
 export function readLevelLog(file: Buffer): LevelLog {
   const records: LevelLogRecord[] = []
@@ -117,8 +122,8 @@ export function readLevelLog(file: Buffer): LevelLog {
     const end = at + LOG_HEADER_BYTES + length
     if (type === RecordType.zero && length === 0) {
       // Data may follow zeros: pages of an unsynced file reach the disk in any order.
-      const isEnd = file.subarray(at).every(byte => byte === 0)
-      if (badAt === -1 && !isEnd) badAt = parts.length > 0 ? recordAt : at
+      if (badAt === -1 && isZeroFrom(file, at)) break
+      if (badAt === -1) badAt = parts.length > 0 ? recordAt : at
       parts = []
       at = blockEnd
       continue

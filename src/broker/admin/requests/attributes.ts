@@ -44,10 +44,15 @@ export function wholeNumber(min: number, max: number): AttributeRule {
   }
 }
 
+/** Maximum changes in one request, far more than there are attributes. */
+const CHANGES_MAX = 1_024
+
 /** Parses `+key=value,-key`, the form of UPDATE_AND_CREATE_TOPIC (17). Throws AttributeError. */
 export function parseAttributeChanges(text: string): Map<string, string> {
   const changes = new Map<string, string>()
-  for (const part of text.split(',')) {
+  const parts = text.split(',', CHANGES_MAX + 1)
+  if (parts.length > CHANGES_MAX) throw new AttributeError(`more than ${CHANGES_MAX} attributes`)
+  for (const part of parts) {
     const change = part.trim()
     if (change === '') continue
     const equals = change.indexOf('=')

@@ -1,5 +1,9 @@
+import { FRAME_BYTES_MAX } from '../../../protocol/index.ts'
 import type { RecordReader } from '../../files/records.ts'
 import { SourceError } from '../../files/sourceLog.ts'
+
+/** Twice the largest frame in which a client can send a message, or receive it. */
+const RECORD_BYTES_MAX = 2 * FRAME_BYTES_MAX
 
 /** Finds the messages in a log that arrives in parts, which may end anywhere. */
 export class RecordBuffer {
@@ -26,8 +30,12 @@ export class RecordBuffer {
     const added = part.subarray(Math.max(0, this.position - this.end))
     const rest = this.#bytes.subarray(this.#bytes.length - Math.max(0, this.end - this.position))
     const length = rest.length + added.length
+    // A damaged length would otherwise make this wait for up to 2 GiB, and keep it all.
+    if (rest.length > RECORD_BYTES_MAX) throw this.#invalid()
     if (length > this.#memory.length) this.#memory = Buffer.allocUnsafeSlow(2 * length)
-    this.#memory.set(rest)
+    // The beginning of a long record stays in place, instead of being copied for each part.
+    const isInPlace = rest.buffer === this.#memory.buffer && rest.byteOffset === 0
+    if (!isInPlace) this.#memory.set(rest)
     this.#memory.set(added, rest.length)
     const bytes = this.#memory.subarray(0, length)
     this.#bytes = bytes
@@ -38,11 +46,14 @@ export class RecordBuffer {
       const record = this.#recordAt(bytes, at, this.position)
       if (record === null) return { bytes, starts }
       const next = record === 'end' ? at : 'blankEnd' in record ? record.blankEnd : record.next
-      if (record === 'end' || next <= at)
-        throw new SourceError(`the master's log has no valid message at ${this.position}`)
+      if (record === 'end' || next <= at) throw this.#invalid()
       if ('next' in record && record.messageAt !== null) starts.push(record.messageAt)
       this.position += next - at
       at = next
     }
+  }
+
+  #invalid(): SourceError {
+    return new SourceError(`the master's log has no valid message at ${this.position}`)
   }
 }

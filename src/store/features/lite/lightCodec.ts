@@ -154,7 +154,10 @@ export function decodeLightQueue(
   queue.memoryFrom = getInt64(value, 16)
   queue.storedS = getUint32(value, 24)
   let at = HEAD_BYTES
-  for (let left = getUint32(value, 34); left > 0; left--) {
+  const units = getUint32(value, 34)
+  if (at + units * LIGHT_UNIT_BYTES > value.length)
+    throw new RangeError(`the record of a light queue is too short for its ${units} units`)
+  for (let left = units; left > 0; left--) {
     queue.appendUnit(getPosition(value, at), getSizeAfter(value, at), getInt32(value, at + 10))
     at += LIGHT_UNIT_BYTES
   }

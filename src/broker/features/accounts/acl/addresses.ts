@@ -14,6 +14,8 @@ interface Range {
 export type AddressRule = 'all' | readonly (readonly Range[])[]
 
 const EVERYTHING: ReadonlySet<string> = new Set(['*', '*.*.*.*', '*:*:*:*:*:*:*:*'])
+/** Enough for 2 000 addresses. Each request is compared with all of them. */
+const ENTRY_LENGTH_MAX = 32_768
 const V4 = { parts: 4, max: 255, radix: 10, digits: /^\d{1,3}$/ }
 const V6 = { parts: 8, max: 65_535, radix: 16, digits: /^[0-9a-f]{1,4}$/i }
 
@@ -27,6 +29,8 @@ export function parseAddressRule(text: string): AddressRule {
   const entry = text.trim()
   if (entry === '') return []
   if (EVERYTHING.has(entry)) return 'all'
+  if (entry.length > ENTRY_LENGTH_MAX)
+    throw new AclError(`an entry of a white list may have at most ${ENTRY_LENGTH_MAX} characters`)
   const set = /^([^{},]*)\{([^{}]*)\}$/.exec(entry)
   const single =
     set === null ? entry.split(',') : set[2]!.split(',').map(end => set[1] + end.trim())

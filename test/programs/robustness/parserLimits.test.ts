@@ -1,0 +1,66 @@
+// tier: fast
+/** Inputs on which the fuzzer has seen a parser stall or run out of memory. */
+import process from 'node:process'
+import { deflateRawSync } from 'node:zlib'
+import t from 'tap'
+import { parseRange } from '../../../src/access/model.ts'
+import { parseAttributeChanges } from '../../../src/broker/admin/requests/attributes.ts'
+import { parseAddressRule } from '../../../src/broker/features/accounts/acl/addresses.ts'
+import { readTraces } from '../../../src/client/trace/traceRecords.ts'
+import { encodeAddress, parseOrderCounts, parseOtherQueues } from '../../../src/protocol/index.ts'
+import { SendMessageRequest } from '../../../src/proxy/wire/index.ts'
+import { decodeConfiguration } from '../../../src/raft/wire/index.ts'
+import { readLevelLog } from '../../../src/store/database/levelFormat.ts'
+import { createTables } from '../../../src/store/tables/tables.ts'
+import { IndexReader } from '../../../src/tiered/indexBlocks.ts'
+
+const MIB = 1024 * 1024
+
+t.test('an address of megabytes is rejected before it is split', async t => {
+  t.throws(() => encodeAddress(':'.repeat(MIB)), /^the text is too long/)
+  t.throws(() => parseRange('/'.repeat(MIB)), /The source ip is invalid/)
+  t.throws(() => parseAddressRule(`10.0.0.{${'1,'.repeat(20_000)}1}`), /at most 32768 characters/)
+})
+
+t.test('lists in attributes and headers are limited', async t => {
+  const removals = (length: number): string => Array.from({ length }, (_, n) => `-a${n}`).join()
+  t.equal(parseAttributeChanges(removals(1_024)).size, 1_024)
+  t.throws(() => parseAttributeChanges(removals(1_025)), /more than 1024 attributes/)
+  t.equal(parseOtherQueues('b:4:4:6;'.repeat(5_000)).length, 4_096)
+  t.throws(() => parseOrderCounts('0 1 1;'.repeat(3_000)), /too many POP offsets/)
+})
+
+t.test('traces are found among any number of others, and their number is limited', async t => {
+  const consumed = (id: string): string => `SubAfter\u0001r\u0001${id}\u00015\u0001true\u0002`
+  const body = `${consumed('A')}${consumed('B').repeat(5_000)}${consumed('A').slice(0, -1)}`
+  t.equal(readTraces(body, 'A', 'host:1').length, 2)
+  t.equal(readTraces(body, 'B', 'host:1').length, 4_096)
+  t.strictSame(readTraces(body, '', 'host:1'), [])
+})
+
+t.test('protobuf with too many fields is rejected', async t => {
+  const messages = (count: number): Buffer => Buffer.alloc(2 * count, '0a00', 'hex')
+  t.throws(() => SendMessageRequest.decode(messages(200_001)), /more than 200000 fields/)
+  t.throws(() => decodeConfiguration(Buffer.alloc(MIB, '1200', 'hex')), /of 1048576 bytes/)
+})
+
+t.test("the zeros in LevelDB's log are read once, not once for each block", async t => {
+  const log = Buffer.alloc(16 * MIB)
+  const before = process.cpuUsage()
+  t.equal(readLevelLog(log).badAt, -1)
+  t.equal(readLevelLog(log.fill(1, log.length - 1)).badAt, 0)
+  t.ok(process.cpuUsage(before).user < 2_000_000, 'that took a minute')
+})
+
+t.test('a light queue does not allocate the units that its record merely claims', async t => {
+  const value = Buffer.alloc(100)
+  value.writeUInt32BE(1_000_000, 34)
+  t.throws(() => createTables().load(Buffer.from('U%LMQ%a'), value), /too short/)
+})
+
+t.test("a block of a bucket's index expands to no more than a writer puts into one", async t => {
+  const rows = deflateRawSync(Buffer.alloc(MIB))
+  const block = Buffer.concat([Buffer.alloc(8), rows])
+  block.writeUInt32BE(rows.length)
+  t.throws(() => new IndexReader().read(block, () => {}), { code: 'ERR_BUFFER_TOO_LARGE' })
+})
