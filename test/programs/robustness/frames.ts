@@ -1,8 +1,5 @@
-import { readdirSync, readFileSync } from 'node:fs'
 import {
-  decodeCommand,
   encodeCommand,
-  FrameReader,
   MessageProperty,
   propertiesText,
   type RemotingCommand,
@@ -10,9 +7,8 @@ import {
   SerializeType
 } from '../../../src/protocol/index.ts'
 import type { SeededRandom } from '../../helpers/seededRandom.ts'
-import { HOSTILE_NAMES, hostileBody, hostileField, mutateJson } from './hostile.ts'
-
-const RECORDED = 'test/vectors/remoting'
+import { damagedBytes, HOSTILE_NAMES, hostileBody, hostileField, mutateJson } from './hostile.ts'
+import { commandIn, recordedExchanges } from './recorded.ts'
 
 /** Valid changes of a server's settings would harm the well-behaved client for good reason: only rejected ones are sent. */
 const CONFIGURATION_CODES: ReadonlySet<number> = new Set([
@@ -115,12 +111,6 @@ export interface FuzzInput {
   command: RemotingCommand | null
 }
 
-function commandIn(frame: Buffer): RemotingCommand {
-  const reader = new FrameReader()
-  reader.push(Buffer.from(frame))
-  return decodeCommand(reader.next()!)
-}
-
 /**
  * Renames the broker group of a recorded request to a name server. The target has the recorded
  * name, and a valid request to unregister it or to make it read-only would rightly stop its sends.
@@ -135,7 +125,7 @@ function forOtherGroup(frame: Buffer): Buffer {
 /** Makes requests that are wrong in every way that is known, from recorded ones and from nothing. */
 export class FrameMaker {
   readonly #random: SeededRandom
-  readonly #recorded: Buffer[] = []
+  readonly #recorded: readonly Buffer[]
   /** Names that exist, so that wrong requests reach real topics and groups. */
   readonly #names: readonly string[]
   /** Codes that get response code 3; requested only occasionally. */
@@ -145,13 +135,7 @@ export class FrameMaker {
   constructor(random: SeededRandom, names: readonly string[]) {
     this.#random = random
     this.#names = names
-    for (const file of readdirSync(RECORDED).sort()) {
-      const exchanges = JSON.parse(readFileSync(`${RECORDED}/${file}`, 'utf8')) as {
-        request: { frame: string }
-      }[]
-      for (const { request } of exchanges.slice(0, 6))
-        this.#recorded.push(forOtherGroup(Buffer.from(request.frame, 'base64')))
-    }
+    this.#recorded = recordedExchanges().map(({ request }) => forOtherGroup(request))
   }
 
   /** The server does not know this code: better use is made of the time with others. */
@@ -245,7 +229,7 @@ export class FrameMaker {
       for (let n = random.below(3); n >= 0; n--) value = mutateJson(random, value)
       return Buffer.from(JSON.stringify(value) ?? '')
     } catch {
-      return this.#bytesDamaged(body)
+      return damagedBytes(random, body)
     }
   }
 
@@ -449,15 +433,8 @@ export class FrameMaker {
       case 3:
         return Buffer.concat([frame, frame, frame.subarray(0, random.below(frame.length))])
       default:
-        return this.#bytesDamaged(frame)
+        return damagedBytes(random, frame)
     }
-  }
-
-  #bytesDamaged(bytes: Buffer): Buffer {
-    const copy = Buffer.from(bytes)
-    for (let n = this.#random.below(8); n >= 0 && copy.length > 0; n--)
-      copy[this.#random.below(copy.length)] = this.#random.below(256)
-    return copy
   }
 
   #noise(): Buffer {

@@ -95,6 +95,14 @@ export function hostileBody(random: SeededRandom): Buffer {
   return random.pick(HOSTILE_BODIES)(random)
 }
 
+/** Returns a copy in which up to eight bytes are random. */
+export function damagedBytes(random: SeededRandom, bytes: Buffer): Buffer {
+  const copy = Buffer.from(bytes)
+  for (let n = random.below(8); n >= 0 && copy.length > 0; n--)
+    copy[random.below(copy.length)] = random.below(256)
+  return copy
+}
+
 /** A batch one of whose length words is wrong. */
 export function malformedBatch(random: SeededRandom): Buffer {
   const batch = encodeBatch(
