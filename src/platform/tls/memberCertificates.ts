@@ -9,7 +9,8 @@ import type { Disk } from '../disk.ts'
 import type { KeyAndCertificate } from './certificate.ts'
 
 const AUTHORITY_DAYS = 3650
-const ISSUED_DAYS = 825
+/** Apple accepts at most 825 days, and a certificate begins one day before it is issued. */
+const ISSUED_DAYS = 824
 const DAY_MS = 86_400_000
 const SECRET_MODE = 0o600
 export const PEM = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----\n?/g
