@@ -133,7 +133,8 @@ export class LedgerMq implements System {
     if (this.#memoryMib !== undefined) this.#variables[MEMORY_VARIABLE] = String(this.#memoryMib)
     if (this.security === 'tls') {
       await writeMemberCertificates(platform.disk, this.#root, ['n0', 'n1', 'n2'], false)
-      this.#variables['JAVA_OPT_EXT'] = `${process.env['JAVA_OPT_EXT'] ?? ''} -Dtls.enable=true`
+      this.#variables['JAVA_OPT_EXT'] =
+        `${process.env['JAVA_OPT_EXT'] ?? ''} -Dtls.enable=true -Dtls.client.authServer=false`
     }
     await this.#withVariables(() => run(this.#session!, 'start', null))
     if (this.security !== 'open') await this.#createUser()

@@ -27,10 +27,10 @@ export interface ClientOptions {
   /** Clock, network, disk and random numbers. Default: the real ones. */
   platform?: Platform
   /**
-   * `true` encrypts connections and accepts any certificate, as RocketMQ's `useTLS` does. With
-   * files, the servers' certificates must be signed by one of `trustCertPath`, or by an authority
-   * that Node.js knows, unless `verifiesPeer` is false. Ignored if `platform` is given. Default
-   * false.
+   * `true` encrypts connections, and requires a certificate that names the server, from an
+   * authority that Node.js knows. `trustCertPath` replaces those authorities; under a private one,
+   * any name is accepted. `verifiesPeer: false` accepts any certificate. Ignored if `platform` is
+   * given. Default false.
    */
   tls?: boolean | Partial<TlsFiles>
   /** Signs requests, together with `secretKey`, for brokers with `aclEnable=true`. Default none. */
@@ -146,9 +146,11 @@ export function resolveOptions(options: ConsoleClientOptions): ResolvedOptions {
 }
 
 function resolveTls(tls: ClientOptions['tls'] = false): TlsSettings {
-  if (typeof tls === 'boolean') return { ...TLS_DEFAULTS, connects: tls }
-  const client = { ...TLS_DEFAULTS.client, verifiesPeer: true, ...tls }
-  return { ...TLS_DEFAULTS, connects: true, testMode: false, client }
+  if (tls === false) return TLS_DEFAULTS
+  const files = tls === true ? {} : tls
+  const client = { ...TLS_DEFAULTS.client, ...files, verifiesPeer: files.verifiesPeer !== false }
+  const trustSettings = { authority: 'tls.trustCertPath', optOut: 'tls.verifiesPeer to false' }
+  return { ...TLS_DEFAULTS, connects: true, testMode: false, client, trustSettings }
 }
 
 function resolveCredentials(options: ClientOptions): Credentials | null {

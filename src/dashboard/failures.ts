@@ -6,7 +6,7 @@ import { isText, type Text, type Translate } from './texts/texts.ts'
 
 const REMEDIES: Readonly<Record<Need, Text>> = {
   server: 'Start the server, or check its address and the network.',
-  tls: 'Set rocketmq.config.useTLS=true in the file of the console, and restart it.',
+  tls: 'Restart the console with -Dtls.enable=true -Dtls.client.authServer=false in JAVA_OPT_EXT, which accepts the generated certificate of that server.',
   authority:
     'Restart the console with -Dtls.enable=true -Dtls.test.mode.enable=false -Dtls.client.authServer=true -Dtls.client.trustCertPath=FILE in JAVA_OPT_EXT. FILE has the authority of that certificate.',
   plaintext:
@@ -14,7 +14,9 @@ const REMEDIES: Readonly<Record<Need, Text>> = {
   clientCertificate:
     'Restart the console with a certificate that the server trusts: -Dtls.test.mode.enable=false -Dtls.client.certPath=FILE -Dtls.client.keyPath=FILE in JAVA_OPT_EXT.',
   serverCertificate:
-    'Restart the server with tls.test.mode.enable=false, tls.server.keyPath and tls.server.certPath.',
+    'Restart the server with tls.test.mode.enable=false, tls.server.keyPath and tls.server.certPath. To accept any certificate instead, restart the console with -Dtls.client.authServer=false in JAVA_OPT_EXT.',
+  serverName:
+    'Use a name that the certificate has, which for a broker is its brokerIP1. For a private authority, restart the console with -Dtls.client.trustCertPath=FILE in JAVA_OPT_EXT.',
   renewal:
     "Check this machine's clock, then replace the server's file tls.server.certPath, or its authority.",
   account:

@@ -100,7 +100,16 @@ class InternalAddresses implements BrokerAddresses {
   async leadsTo(address: string, advertised: string, network: Network): Promise<boolean> {
     const client = new RemotingClient({
       clock: this.#clock,
-      network: { ...network, brokerAddresses: undefined },
+      network: {
+        ...network,
+        brokerAddresses: undefined,
+        // The broker's certificate names the advertised host, wherever it is reached.
+        connect: options => {
+          const via = Promise.resolve({ address: options.host, port: options.port })
+          const host = parseHostText(advertised)?.address ?? options.host
+          return network.connect(host === options.host ? options : { ...options, host, via })
+        }
+      },
       logger: silentLogger
     })
     try {

@@ -118,6 +118,8 @@ for (const [server, options, cause, values] of [
   [{ ...TLS_DEFAULTS, mode: 'enforcing' }, '', 'requires TLS', []],
   [{ ...TLS_DEFAULTS, mode: 'disabled' }, TRUST, 'does not offer TLS', []],
   [enforcing(), `--caFile '${file('other.pem')}'`, 'not trusted here, CN=ca', [file('ca.pem')]],
+  [enforcing(), '--tls true', 'not trusted here, CN=ca', [file('ca.pem')]],
+  [TLS_DEFAULTS, '--tls true', 'generated certificate', []],
   [REQUIRING, TRUST, 'requires a client certificate', CLIENT],
   [REQUIRING, `${TRUST} ${STRANGER}`, 'rejects the client certificate', CLIENT]
 ] as const)

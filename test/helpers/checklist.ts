@@ -18,7 +18,7 @@ export const TEAM = { username: 'team', password: 'secret of team' }
 export const CLIENT_USER = followsChecklist ? TEAM.username : ''
 
 export const gatewayAccount = ifFollowed(SERVERS)
-export const clientOptions = ifFollowed({ ...SERVERS, tls: true })
+export const clientOptions = ifFollowed({ ...SERVERS, tls: { verifiesPeer: false } })
 export const serverAccounts = ifFollowed({
   initAuthenticationUser: JSON.stringify({ username: 'admin', password: 'secret of admin' }),
   innerClientAuthenticationCredentials: JSON.stringify(SERVERS)

@@ -113,7 +113,7 @@ t.test('a cluster that takes nothing but TLS', { ...thorough(), timeout: 480_000
   t.after(() => producer.close())
   await producer.start()
   await producer.send({ topic: 'Secret', body: 'whispered' })
-  const consumer = new QueueReader({ nameServers, group: 'C', tls: true })
+  const consumer = new QueueReader({ nameServers, group: 'C', tls })
   t.after(() => consumer.close())
   await consumer.start()
   const [queue] = await consumer.queues('Secret')

@@ -34,10 +34,7 @@ export interface NamedCluster {
   readonly nameServers: string
   readonly accessKey?: string | undefined
   readonly secretKey?: string | undefined
-  /**
-   * False for plaintext. Default: as in Java's options. `verifiesPeer` defaults to whether it has
-   * an authority.
-   */
+  /** False for plaintext. Default: as in Java's options. `verifiesPeer` defaults to true. */
   readonly tls?: Partial<TlsFiles> | false | undefined
   /**
    * Contents of the TLS files when the context was saved. The files come first, because they are
@@ -115,7 +112,7 @@ async function tlsOf(
 ): Promise<TlsSettings | undefined> {
   if (tls === undefined) return undefined
   if (tls === false) return { ...own, connects: false }
-  const client = { ...TLS_DEFAULTS.client, verifiesPeer: Boolean(tls.trustCertPath), ...tls }
+  const client = { ...TLS_DEFAULTS.client, verifiesPeer: true, ...tls }
   for (const [copy, file] of TLS_FILES) {
     if (client[file] === null || copies?.[copy] === undefined) continue
     if ((await disk.readFile(client[file]).catch(() => null)) === null) client[file] = null
@@ -178,13 +175,10 @@ export function accountOf(cluster: NamedCluster | null): ToolCredentials | null 
 /** Returns the TLS of Java's options; undefined if they do not enable it. */
 function tlsOfJava({ tls = TLS_DEFAULTS }: Platform): NamedCluster['tls'] {
   if (!tls.connects) return undefined
-  return tls.testMode ? {} : tls.client
+  return tls.testMode && !tls.client.verifiesPeer ? { verifiesPeer: false } : tls.client
 }
 
-function trustText({
-  trustCertPath,
-  verifiesPeer = Boolean(trustCertPath)
-}: Partial<TlsFiles>): string {
+function trustText({ trustCertPath, verifiesPeer = true }: Partial<TlsFiles>): string {
   if (!verifiesPeer) return 'any certificate: add --caFile to verify the servers'
   return trustCertPath ?? 'the authorities that Node.js knows'
 }
@@ -206,7 +200,8 @@ export const contextCommand = command({
     ),
     certFile: value('', 'client certificate, for servers that require one'),
     keyFile: value('', 'its private key'),
-    tls: value('', 'true: use TLS, also without an authority to verify; false: plaintext', boolean),
+    tls: value('', 'true: use TLS, and trust the public authorities; false: plaintext', boolean),
+    verifyServers: value('', 'false: use TLS, and accept any certificate', boolean),
     from: value('', 'begin with a copy of this context; a name with a slash is a file of contexts'),
     delete: flag('d', 'remove it'),
     ...NAME_SERVERS
@@ -241,10 +236,12 @@ export const contextCommand = command({
     const files = {
       ...(caFile === null ? {} : { trustCertPath: caFile, verifiesPeer: true }),
       ...(certFile === null ? {} : { certPath: certFile }),
-      ...(keyFile === null ? {} : { keyPath: keyFile, keyPassword: null })
+      ...(keyFile === null ? {} : { keyPath: keyFile, keyPassword: null }),
+      ...(options.verifyServers === null ? {} : { verifiesPeer: options.verifyServers })
     }
     const hasFiles = Object.keys(files).length > 0
-    if (options.tls === false && hasFiles) throw new CommandError('--tls false takes no TLS files')
+    if (options.tls === false && hasFiles)
+      throw new CommandError('--tls false takes no TLS files or --verifyServers')
     let tls = options.tls === false ? false : (java ?? known?.tls)
     if (options.tls === true || hasFiles) tls = { ...tls, ...files }
     // A file that is named anew must exist: the copy of its predecessor cannot stand in for it.

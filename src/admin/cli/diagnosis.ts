@@ -29,6 +29,7 @@ const KINDS = {
   plaintext: 'untrusted',
   clientCertificate: 'untrusted',
   serverCertificate: 'untrusted',
+  serverName: 'untrusted',
   renewal: 'untrusted',
   account: 'denied',
   permission: 'denied'
@@ -87,6 +88,8 @@ async function distrustOf(platform: Platform, address: string): Promise<[Need, s
   if (own.code === 'CERT_HAS_EXPIRED') return ['renewal', 'has a certificate that has expired']
   if (own.code === 'CERT_NOT_YET_VALID')
     return ['renewal', 'has a certificate that is not valid yet']
+  if (own.code === 'ERR_TLS_CERT_ALTNAME_INVALID')
+    return ['serverName', 'has a certificate that names other hosts']
   const { mode, chain, requiresClientCertificate } = await probeTls(platform, address, PROBE_MS)
   const issuer = chain[0]?.issuer.replaceAll('\n', '/')
   if (mode === 'disabled') return tls?.connects ? ['plaintext', 'does not offer TLS'] : null

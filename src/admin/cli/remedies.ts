@@ -28,12 +28,12 @@ export function remediesFor(
     /User:(\S+) has no permission to access (\S+)/.exec(text) ?? []
   const remedies: Record<Need, string> = {
     server: 'start the server, or check its address and the network',
-    tls: `connect with TLS: ${change('--tls true')}`,
+    tls: `connect with TLS, and accept its generated certificate: ${change('--verifyServers false')}`,
     authority: `trust the authority of its certificate: ${change('--caFile FILE')}`,
     plaintext: `give the server a certificate and another tls.server.mode, or connect without TLS: ${change('--tls false')}`,
     clientCertificate: `present a certificate that it trusts: ${change('--certFile FILE --keyFile FILE')}`,
-    serverCertificate:
-      'restart the server with tls.test.mode.enable=false, tls.server.keyPath and tls.server.certPath',
+    serverCertificate: `restart the server with tls.test.mode.enable=false, tls.server.keyPath and tls.server.certPath, or accept any certificate: ${change('--verifyServers false')}`,
+    serverName: `use a name that the certificate has, which for a broker is its brokerIP1, or trust a private authority: ${change('--caFile FILE')}`,
     renewal:
       "check this machine's clock, then replace the server's file tls.server.certPath, which needs no restart, or its authority",
     account: `${atNameServer}${account}: ${change('-a USER -s -')}`,

@@ -28,7 +28,7 @@ export function sharedSettings(values: ConfigValues, tls: TlsSettings = TLS_DEFA
     'tls.test.mode.enable': tls.testMode,
     'tls.server.need.client.auth': tls.clientCertificate,
     'tls.server.authClient': tls.server.verifiesPeer,
-    'tls.client.authServer': tls.client.verifiesPeer
+    'tls.client.authServer': tls.connects && tls.client.verifiesPeer
   }
   const shared = new URLSearchParams()
   for (const [name, value] of Object.entries(all))

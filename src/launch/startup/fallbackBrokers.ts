@@ -23,7 +23,7 @@ const READY_TIMEOUT_MS = 30_000
  * clients as well as they can.
  */
 export function reportFallbackBrokers(broker: Broker, clock: Clock, supervisor: Supervisor): void {
-  const tls = tlsOfEnvironment()
+  const tls = relayTls(tlsOfEnvironment())
   const startedMs = clock.monotonicMs()
   let reported = ''
   const poll = (): void => {
@@ -39,6 +39,15 @@ export function reportFallbackBrokers(broker: Broker, clock: Clock, supervisor: 
     supervisor.send({ type: 'ready' })
     clock.every(POLL_MS, poll)
   })
+}
+
+/**
+ * Members that forward in plaintext may have generated certificates. The supervisor still encrypts
+ * what a TLS client has sent, and verifies them only if it has been given their authority.
+ */
+function relayTls(tls: TlsSettings): TlsSettings {
+  if (tls.connects || (!tls.testMode && tls.client.trustCertPath !== null)) return tls
+  return { ...tls, client: { ...tls.client, verifiesPeer: false } }
 }
 
 /** Returns the connected voters, the leader first: at their internal addresses, then the others. */

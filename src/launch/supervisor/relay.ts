@@ -242,8 +242,9 @@ export class SupervisorRelay {
     const { key, relayKey, tls } = this.#owner.fallbacks()
     // Members that forward in plaintext may have no client certificate.
     const encrypts = tls.connects || (this.#isEncrypted && tls.clientCertificate !== 'require')
+    const host = address.slice(0, address.lastIndexOf(':'))
     const member: net.Socket = encrypts
-      ? await (await this.#owner.encryption()).connect(plain, address)
+      ? await (await this.#owner.encryption()).connect(plain, host, address)
       : plain
     const onResponse = (): void => {
       progress.set(address, (progress.get(address) ?? 0) + 1)

@@ -12,6 +12,9 @@ export function tlsOptions({ mode, chain, requiresClientCertificate }: TlsProfil
       'tls.server.authClient=true',
       'tls.server.trustCertPath'
     )
+  // With `enforcing`, a server uses TLS for its own connections too, and verifies their servers.
+  if (mode === 'enforcing')
+    options.push(chain.length > 0 ? 'tls.client.trustCertPath' : 'tls.client.authServer=false')
   return options
 }
 

@@ -158,7 +158,7 @@ export function createRealNetwork(
             deadline.cancel()
             deadline = limit(options.handshakeTimeoutMs)
           }
-          socket.encrypt(encryption)
+          socket.encrypt(encryption, options.host)
         } else socket.connected()
       })
       return socket

@@ -183,9 +183,9 @@ export class RealSocket implements Socket {
     this.#onConnect()
   }
 
-  /** Starts TLS on an established outgoing connection, before `connected`. */
-  encrypt(encryption: Encryption): void {
-    encryption.connect(this.#socket).then(
+  /** Starts TLS on an established outgoing connection to `host`, before `connected`. */
+  encrypt(encryption: Encryption, host: string): void {
+    encryption.connect(this.#socket, host).then(
       secure => {
         secure.once('secureConnect', () => this.connected())
         if (this.#use(secure)) secure.on('data', chunk => fill(this.#receiveBuffer!, chunk))

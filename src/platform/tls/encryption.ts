@@ -1,9 +1,18 @@
-import type { Socket } from 'node:net'
-import type { SecureContext, SecureContextOptions, Server, TLSSocket } from 'node:tls'
+import { X509Certificate } from 'node:crypto'
+import { isIP, type Socket } from 'node:net'
+import type {
+  DetailedPeerCertificate,
+  SecureContext,
+  SecureContextOptions,
+  Server,
+  TLSSocket
+} from 'node:tls'
 import { type Logger, silentLogger } from '../logger.ts'
 import { handleOf, NewestFirst } from '../sockets/acceptQueue.ts'
 import { inheritClient } from '../sockets/proxyProtocol.ts'
 import { hasPeerLeft } from '../sockets/tcpInfo.ts'
+import { PEM } from './memberCertificates.ts'
+import { chainOf, explainDistrust, NameRule } from './serverTrust.ts'
 import type { TlsSettings } from './tls.ts'
 import { FileIdentity, SelfSignedIdentity, type TlsIdentity } from './tlsIdentity.ts'
 import { VerifiedPeers } from './verifiedPeers.ts'
@@ -47,6 +56,27 @@ export async function checkTls(
 }
 
 /**
+ * Resolves to whether a client with these settings would reject the server with these settings at
+ * `host`, because of the name. Unusable files are reported elsewhere, and count as false.
+ */
+export async function certificateLacksName(settings: TlsSettings, host: string): Promise<boolean> {
+  const files = await Promise.all([checkTls(settings), checkTls(settings, 'client')]).catch(
+    () => null
+  )
+  const chain = (String(files?.[0].cert).match(PEM) ?? []).map(pem => new X509Certificate(pem))
+  if (files === null || chain[0] === undefined) return false
+  nodeTls ??= await import('node:tls')
+  return (
+    new NameRule(files[1].ca?.toString(), nodeTls.rootCertificates).needsName(chain) &&
+    nodeTls.checkServerIdentity(withoutBrackets(host), chain[0].toLegacyObject()) !== undefined
+  )
+}
+
+function withoutBrackets(host: string): string {
+  return host.replace(/^\[|\]$/g, '')
+}
+
+/**
  * Adds TLS to open connections. Loads `node:tls` on demand, which would add 10 ms to the start of
  * every program.
  */
@@ -63,6 +93,7 @@ export class Encryption {
   #connecting: {
     identity: SecureContextOptions | null
     context: SecureContext
+    names: NameRule | null
     sessions: Map<string, Buffer>
   } | null = null
   /** By the connection below TLS. */
@@ -158,30 +189,43 @@ export class Encryption {
   }
 
   /**
-   * Resolves at once; the socket emits `secureConnect` after the handshake. Resumes the last
-   * session with `member`, the address of a member of the group, unless the files have changed.
+   * Resolves at once; the socket emits `secureConnect` after the handshake. `host` is the server's
+   * name or IP address. Resumes the last session with `member`, the address of a member of the
+   * group, unless the files have changed.
    */
-  async connect(plain: Socket, member?: string): Promise<TLSSocket> {
-    const { testMode, client } = this.settings
+  async connect(plain: Socket, host: string, member?: string): Promise<TLSSocket> {
+    const { testMode, client, ignoresNames, trustSettings } = this.settings
     nodeTls ??= await import('node:tls')
-    const identity = testMode ? null : await this.#client.current()
+    const identity = testMode && !client.verifiesPeer ? null : await this.#client.current()
     if (this.#connecting === null || this.#connecting.identity !== identity)
       this.#connecting = {
         identity,
         context: nodeTls.createSecureContext({ ...identity }),
+        names:
+          client.verifiesPeer && ignoresNames !== true
+            ? new NameRule(identity?.ca?.toString(), nodeTls.rootCertificates)
+            : null,
         sessions: new Map()
       }
-    const { context, sessions } = this.#connecting
+    const { context, names, sessions } = this.#connecting
+    const { checkServerIdentity } = nodeTls
+    const name = withoutBrackets(host)
     const secure = nodeTls.connect({
       ...identity,
       secureContext: context,
       session: member === undefined ? undefined : sessions.get(member),
       socket: plain,
-      rejectUnauthorized: !testMode && client.verifiesPeer,
-      // As in RocketMQ, the certificate's issuer is verified but not its name, because brokers are
-      // known by address.
-      checkServerIdentity: () => undefined
+      // A load balancer may choose the certificate by this name, which must not be an IP address.
+      ...(isIP(name) === 0 ? { servername: name } : {}),
+      rejectUnauthorized: client.verifiesPeer,
+      checkServerIdentity(_, peer) {
+        const error = names === null ? undefined : checkServerIdentity(name, peer)
+        return error && names?.needsName(chainOf(peer as DetailedPeerCertificate))
+          ? error
+          : undefined
+      }
     })
+    secure.once('error', error => explainDistrust(error, name, trustSettings))
     if (member !== undefined) secure.on('session', session => sessions.set(member, session))
     return secure.once('secureConnect', () => this.#verifiedServers.add(secure, identity ?? {}))
   }

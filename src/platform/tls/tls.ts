@@ -1,3 +1,5 @@
+import type { TrustSettings } from './serverTrust.ts'
+
 /** PEM files of one side, each null if missing (RocketMQ's `tls.server.*` and `tls.client.*`). */
 export interface TlsFiles {
   readonly keyPath: string | null
@@ -8,7 +10,8 @@ export interface TlsFiles {
   readonly trustCertPath: string | null
   /**
    * Whether the peer's certificate must be signed by one of `trustCertPath` or, without that file,
-   * by an authority that Node.js knows.
+   * by an authority that Node.js knows. Under a public authority, a server's certificate must also
+   * name the host.
    */
   readonly verifiesPeer: boolean
 }
@@ -19,7 +22,7 @@ export interface TlsSettings {
    * TLS.
    */
   readonly mode: 'disabled' | 'permissive' | 'enforcing'
-  /** Whether servers use a self-signed certificate and no certificates are verified. */
+  /** Whether servers use a self-signed certificate, and ask their clients for none. */
   readonly testMode: boolean
   /** Whether clients are asked for a certificate. */
   readonly clientCertificate: 'none' | 'optional' | 'require'
@@ -29,6 +32,12 @@ export interface TlsSettings {
   /** Whether a server that fails the handshake is tried again without TLS. Default false. */
   readonly fallsBack?: boolean
   readonly client: TlsFiles
+  /** Whether `client.verifiesPeer` is true only because no setting says otherwise. */
+  readonly verifiesByDefault?: boolean
+  /** Whether a certificate need not name its server even under a public authority. */
+  readonly ignoresNames?: boolean
+  /** The settings that errors name as remedies. Default: RocketMQ's options. */
+  readonly trustSettings?: TrustSettings
   /** PEM texts for those files of `client` that have no path. */
   readonly clientPem?: { ca?: string; cert?: string; key?: string } | undefined
 }
@@ -64,11 +73,17 @@ export function memberTlsSettings(tls: MemberTls): TlsSettings {
     server: files,
     connects: true,
     fallsBack: !isRequired,
-    client: files
+    client: files,
+    // Members accept every certificate of the authority from a connecting peer anyway.
+    ignoresNames: true,
+    trustSettings: { authority: 'raftTlsCaPath' }
   }
 }
 
-/** RocketMQ's defaults: clients may use TLS without any configuration. */
+/**
+ * RocketMQ's defaults: clients may use TLS without any configuration. They verify nothing, so code
+ * that turns `connects` on for a user must also decide `client.verifiesPeer`.
+ */
 export const TLS_DEFAULTS: TlsSettings = {
   mode: 'permissive',
   testMode: true,

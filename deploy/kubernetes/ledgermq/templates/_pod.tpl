@@ -57,6 +57,8 @@ A pod template. The argument is a dict:
 {{- if and $secret $all.tls.verify -}}
 {{- $options = append $options "-Dtls.client.authServer=true -Dtls.client.trustCertPath=/etc/ledgermq-tls/ca.crt" -}}
 {{- $items = append $items (dict "key" "ca.crt" "path" "ca.crt") -}}
+{{- else -}}
+{{- $options = append $options "-Dtls.client.authServer=false" -}}
 {{- end -}}
 {{- $env = append $env (dict "name" "JAVA_OPT_EXT" "value" (join " " $options)) -}}
 {{- if $items -}}

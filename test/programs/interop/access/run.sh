@@ -20,7 +20,7 @@ trap 'kill "${servers[@]}" || true; wait; rm -rf "$data"' EXIT
 export HOME="$data" LEDGERMQ_LOG_DIR="$data/logs"
 unset NAMESRV_ADDR
 namesrv="127.0.0.1:$((9876 + offset))"
-export JAVA_OPT_EXT=-Dtls.server.mode=enforcing
+export JAVA_OPT_EXT='-Dtls.server.mode=enforcing -Dtls.client.authServer=false'
 cd "$data"
 accounts='initAuthenticationUser={"username":"admin","password":"admin-secret"}
 innerClientAuthenticationCredentials={"accessKey":"inner","secretKey":"inner-secret"}'
