@@ -14,11 +14,14 @@ apply_memory_limit() {
 
 if [ -r /proc/self/cgroup ]; then
   while IFS=: read -r _ controller cgroup; do
-    # A container may have its own cgroup at the root of the mount.
-    for folder in "$cgroup" ''; do
-      case "$controller" in
-        '') apply_memory_limit "/sys/fs/cgroup$folder/memory.max" ;;
-        memory) apply_memory_limit "/sys/fs/cgroup/memory$folder/memory.limit_in_bytes" ;;
+    # The limit of every ancestor applies, such as a slice's or a pod's. A container may have its
+    # own cgroup at the root of the mount.
+    folder="$cgroup/"
+    while [ "$folder" != "${folder%/*}" ]; do
+      folder="${folder%/*}"
+      case ",$controller," in
+        ,,) apply_memory_limit "/sys/fs/cgroup$folder/memory.max" ;;
+        *,memory,*) apply_memory_limit "/sys/fs/cgroup/memory$folder/memory.limit_in_bytes" ;;
       esac
     done
   done </proc/self/cgroup

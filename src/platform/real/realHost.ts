@@ -2,6 +2,7 @@ import fs from 'node:fs'
 import os from 'node:os'
 import { performance } from 'node:perf_hooks'
 import type { Host } from '../host.ts'
+import { cgroupMemoryBytes } from './cgroupMemory.ts'
 
 /** Linux: a new uuid at each boot. */
 const BOOT_ID_FILE = '/proc/sys/kernel/random/boot_id'
@@ -30,10 +31,9 @@ export const realHost: Host = {
   },
 
   memoryBytes(): number {
-    const limit = process.constrainedMemory()
-    const total = os.totalmem()
-    // Without a limit the value is 0 or larger than all memory.
-    return limit !== undefined && limit > 0 && limit < total ? limit : total
+    // Node.js reads only our own cgroup. Without a limit, it has 0 or more than all memory.
+    const own = process.constrainedMemory() || Number.POSITIVE_INFINITY
+    return Math.min(own, cgroupMemoryBytes(), os.totalmem())
   },
 
   openFilesMax(): number {
