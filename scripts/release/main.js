@@ -1,6 +1,6 @@
 // Builds all files of a release from the current commit into dist/: npm run release [-- --no-image]
 // Needs git, GNU tar, helm and, for the image, buildah. Publishes nothing.
-// NODE_IMAGE and SYSTEM_IMAGE replace the base images of the Dockerfile. OCI_REPOSITORY is where the
+// NODE_IMAGE replaces the base image of the Dockerfile. OCI_REPOSITORY is where the
 // chart expects the image.
 import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
@@ -67,8 +67,7 @@ function buildImage(work, archive, version, commit) {
     `--timestamp=${env.SOURCE_DATE_EPOCH}`,
     `--label=org.opencontainers.image.version=${version}`,
     `--label=org.opencontainers.image.revision=${commit}`,
-    ...(env.NODE_IMAGE ? [`--build-arg=NODE=${env.NODE_IMAGE}`] : []),
-    ...(env.SYSTEM_IMAGE ? [`--build-arg=SYSTEM=${env.SYSTEM_IMAGE}`] : [])
+    ...(env.NODE_IMAGE ? [`--build-arg=NODE=${env.NODE_IMAGE}`] : [])
   ]
   run(context, 'buildah', 'build', ...options, '.')
   const target = `oci-archive:${dist}/ledgermq-image-${version}.tar:ledgermq:${version}`
