@@ -1,6 +1,8 @@
 # A group of three brokers with name server, proxy and console: docker compose up -d
 # Clients on this host: localhost:8080 is the name server of RocketMQ's 4.x and 5.x clients, and
 # localhost:8081 the endpoint of gRPC clients. The console is at http://localhost:8082.
+# The cluster has no accounts, so its ports are published on the loopback only. For clients on other
+# hosts, build a secured one: docs/operating/production.md.
 name: ledgermq
 
 x-server: &server
@@ -56,27 +58,30 @@ services:
     volumes: ['n2:/home/rocketmq/store']
   proxy:
     <<: *server
-    # Clients of the remoting protocol are told to find the brokers here, too. Name this host for clients
-    # on others; those in this network use namesrv:9876.
+    # Clients of the remoting protocol are told to find the brokers here, too. Those in this network
+    # use namesrv:9876.
     command: >-
       sh -c 'echo "{ \"remotingAccessAddr\": \"localhost\" }" >/tmp/rmq-proxy.json;
       exec mqproxy -pc /tmp/rmq-proxy.json'
-    ports: ['8080:8080', '8081:8081']
+    ports: ['127.0.0.1:8080:8080', '127.0.0.1:8081:8081']
   # For devices that speak MQTT: docker compose --profile mqtt up -d
   mqtt:
     <<: *server
     command: mqmqtt
     profiles: [mqtt]
-    ports: ['1883:1883', '8883:8883', '8083:8083']
+    ports: ['127.0.0.1:1883:1883', '127.0.0.1:8883:8883', '127.0.0.1:8083:8083']
   # For clients of JMS and AMQP 1.0: docker compose --profile amqp up -d
   amqp:
     <<: *server
     command: mqamqp
     profiles: [amqp]
-    ports: ['5672:5672']
+    ports: ['127.0.0.1:5672:5672']
   console:
     <<: *server
-    command: mqdashboard --host 0.0.0.0
+    # A published port arrives at the container's own address, where the console would require a login.
+    command: >-
+      sh -c 'echo rocketmq.config.loginRequired=false >/tmp/console.properties;
+      exec mqdashboard --host 0.0.0.0 -c /tmp/console.properties'
     ports: ['127.0.0.1:8082:8082']
     volumes: ['console:/home/rocketmq/rocketmq-console']
 
