@@ -14,7 +14,12 @@ say() { echo "$@" >&2; }
 # shellcheck source=bin/need-node.sh
 . bin/need-node.sh
 # An installed package is already compiled and includes its dependencies.
-if [ ! -d src ]; then exit 0; fi
+if [ ! -d src ]; then
+  if [ -d build/launch ]; then exit 0; fi
+  say "This package has neither programs nor sources: its \"prepare\" script did not run when it was installed from git."
+  say "Install it again with npm, without --ignore-scripts. Or run \"npm pack\" in a clone, and install that file."
+  exit 1
+fi
 # Tests run scripts that build, which must not replace the files that other tests use.
 if [ "${LEDGERMQ_BUILT:-}" = "$(pwd -P)" ]; then exit 0; fi
 if ! command -v npm >/dev/null 2>&1; then
@@ -41,9 +46,15 @@ lacks() {
 install() {
   # Without this file, the run after an interrupted installation inspects the packages themselves.
   rm -f "$installed"
-  set -- --no-save --no-audit --no-fund --loglevel=error "$@"
-  # The lock file pins all versions, so cached metadata will do, unless it predates one of them.
-  npm install --prefer-offline "$@" >/dev/null 2>&1 || npm install "$@" >&2
+  # As the "prepare" script of a global installation, this one inherits the option --global.
+  set -- --global=false --no-save --no-audit --no-fund --loglevel=error "$@"
+  (
+    # npm ends with the "prepare" script, which is this one, and would install again.
+    LEDGERMQ_BUILT="$(pwd -P)"
+    export LEDGERMQ_BUILT
+    # The lock file pins all versions, so cached metadata will do, unless it predates one of them.
+    npm install --prefer-offline "$@" >/dev/null 2>&1 || npm install "$@" >&2
+  )
   touch "$installed"
 }
 mode="${1:-}"
