@@ -149,14 +149,15 @@ keep broker.conf <<'END'
 brokerClusterName=DefaultCluster
 brokerName=broker-a
 storePathRootDir=/var/lib/ledgermq/store
-# For a group of three machines, see /opt/ledgermq/docs/operating/production.md
+# Without accounts, the servers admit only this machine. For other machines, and for a group of
+# three, see /opt/ledgermq/docs/operating/production.md
 END
 keep namesrv.conf <<'END'
 listenPort=9876
 kvConfigPath=/var/lib/ledgermq/kvConfig.json
 END
 keep console.properties <<'END'
-# 0.0.0.0 accepts connections from anyone who can reach this machine.
+# Any other address needs a login: /opt/ledgermq/docs/operating/console.md
 server.address=127.0.0.1
 server.port=8082
 END
@@ -178,6 +179,7 @@ if [ -z "$folder" ]; then
     echo "Restart the services to run this version, one machine at a time."
   else
     echo "For a single broker, run: systemctl enable --now ledgermq-namesrv ledgermq-broker"
+    echo "It has no accounts, so it serves only this machine. For others, install a folder from: mqadmin init"
   fi
   exit
 fi
