@@ -20,6 +20,7 @@ for need in "$@"; do
     java) debian+=(default-jdk-headless) ;;
     mosquitto_pub) debian+=(mosquitto-clients) ;;
     mvn) debian+=(maven) ;;
+    nginx) debian+=(nginx-light) ;;
     pgrep | ps) debian+=(procps) ;;
     postgres) debian+=(postgresql) ;;
     promtool) debian+=(prometheus) ;;

@@ -547,6 +547,18 @@ const RELEASE: Suite[] = [
     steps: [night(5)]
   },
   {
+    name: 'installs',
+    readsTypes: true,
+    checks: 'a failover after an installation from each source: package, archive or git',
+    after: 'package.json, scripts/build.sh, scripts/release/archive.sh',
+    command: program('release/installs'),
+    needs: ['root', 'ip', 'git'],
+    results: 'output',
+    cores: 2,
+    isIsolated: true,
+    steps: [night(4)]
+  },
+  {
     name: 'alerts',
     checks: 'each alert fires and resolves on a real cluster',
     after: 'deploy/prometheus, metrics, conditions',
@@ -581,9 +593,9 @@ const RELEASE: Suite[] = [
     checks: 'the image and compose.yml, without Docker',
     after: 'Dockerfile, compose.yml, scripts/release/archive.sh',
     command: 'scripts/release/try-image.sh',
-    needs: ['root', 'buildah', 'debootstrap'],
+    needs: ['root', 'buildah', 'debootstrap', 'ip'],
     cores: 'all',
-    steps: [release(10)]
+    steps: [night(5)]
   },
   {
     name: 'counts',
