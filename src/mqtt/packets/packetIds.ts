@@ -45,10 +45,14 @@ export class IdRanges {
   }
 }
 
-/** Reads the text of `IdRanges`. */
+/** Packet identifiers have 16 bits. */
+const ID_MAX = 65_535
+
+/** Reads the text of `IdRanges`. Whatever the text is, it yields at most one full set. */
 export function* readIds(text: string): Iterable<number> {
-  for (const part of text.split(',')) {
-    const [first = 0, last = first] = part.split('-').map(Number)
-    for (let id = first; id <= last; id++) yield id
+  let left = ID_MAX
+  for (const part of text.split(',', ID_MAX)) {
+    const [first = 0, last = first] = part.split('-', 2).map(Number)
+    for (let id = first; id <= last && left > 0; id++, left--) yield id
   }
 }

@@ -12,6 +12,8 @@ const FLAG_DICTIONARY = 0x01
 const BLOCK_STORED = 0x80000000
 const MATCH_BYTES_MIN = 4
 const GROW_BYTES = 65_536
+/** A loop copies this many bytes faster than a native call. Most sequences are that short. */
+const LOOPED_BYTES_MAX = 24
 
 export function isLz4Frame(body: Buffer): boolean {
   return (
@@ -35,7 +37,7 @@ export function skippableFrameBytes(body: Buffer, at: number): number {
 export function decodeLz4(body: Buffer, bytesMax: number): Buffer {
   const out = new Output(Math.min(bytesMax, body.length * 4 + GROW_BYTES), bytesMax)
   if (isLz4Frame(body)) return decodeFrames(body, out)
-  decodeBlock(body.subarray(4), out)
+  decodeBlock(body, 4, body.length, out)
   if (out.toBuffer().length !== body.readUInt32LE(0)) throw new RangeError('this is not LZ4')
   return out.toBuffer()
 }
@@ -64,35 +66,33 @@ function decodeFrame(body: Buffer, start: number, out: Output): number {
     const stored = word >= BLOCK_STORED
     const bytes = stored ? word - BLOCK_STORED : word
     if (at + bytes > body.length) throw new RangeError('the LZ4 frame ends within a block')
-    const block = body.subarray(at, at + bytes)
-    if (stored) out.literals(block, 0, bytes)
-    else decodeBlock(block, out)
+    if (stored) out.literals(body, at, bytes)
+    else decodeBlock(body, at, at + bytes, out)
     at += bytes + ((flags & FLAG_BLOCK_CHECKSUM) === 0 ? 0 : 4)
   }
 }
 
 /** Decodes sequences of literals and matches; the last sequence has literals only. */
-function decodeBlock(block: Buffer, out: Output): void {
-  let at = 0
+function decodeBlock(body: Buffer, start: number, end: number, out: Output): void {
+  let at = start
+  // A length that runs past the end of the block leaves `at` beyond it, which is checked below.
   const length = (nibble: number): number => {
     let sum = nibble
-    if (nibble !== 15) return sum
-    for (;;) {
-      const more = block.readUInt8(at++)
-      sum += more
-      if (more !== 255) return sum
-    }
+    for (let more = nibble === 15 ? 255 : 0; more === 255; sum += more) more = body[at++] ?? 0
+    return sum
   }
-  while (at < block.length) {
-    const token = block.readUInt8(at++)
+  while (at < end) {
+    const token = body[at++]!
     const literalBytes = length(token >> 4)
-    if (at + literalBytes > block.length) throw new RangeError('the LZ4 block ends within literals')
-    out.literals(block, at, literalBytes)
+    if (at + literalBytes > end) throw new RangeError('the LZ4 block ends within literals')
+    out.literals(body, at, literalBytes)
     at += literalBytes
-    if (at === block.length) return
-    const distance = block.readUInt16LE(at)
+    if (at === end) return
+    const distance = body[at]! | (body[at + 1]! << 8)
     at += 2
-    out.match(distance, length(token & 15) + MATCH_BYTES_MIN)
+    const matchBytes = length(token & 15) + MATCH_BYTES_MIN
+    if (at > end) throw new RangeError('the LZ4 block ends within a match')
+    out.match(distance, matchBytes)
   }
 }
 
@@ -108,7 +108,10 @@ class Output {
 
   literals(from: Buffer, at: number, bytes: number): void {
     this.#reserve(bytes)
-    from.copy(this.#buffer, this.#length, at, at + bytes)
+    const buffer = this.#buffer
+    const to = this.#length
+    if (bytes > LOOPED_BYTES_MAX) from.copy(buffer, to, at, at + bytes)
+    else for (let i = 0; i < bytes; i++) buffer[to + i] = from[at + i]!
     this.#length += bytes
   }
 
@@ -119,10 +122,13 @@ class Output {
     }
     this.#reserve(bytes)
     const buffer = this.#buffer
+    const from = this.#length - distance
+    const end = this.#length + bytes
     let to = this.#length
-    if (distance >= bytes) buffer.copyWithin(to, to - distance, to - distance + bytes)
-    else for (const end = to + bytes; to < end; to++) buffer[to] = buffer[to - distance]!
-    this.#length += bytes
+    if (bytes <= LOOPED_BYTES_MAX) for (; to < end; to++) buffer[to] = buffer[to - distance]!
+    // The bytes from `from` on repeat, so each copy can be twice as long as the one before.
+    for (; to < end; to += to - from) buffer.copyWithin(to, from, Math.min(to, from + end - to))
+    this.#length = end
   }
 
   toBuffer(): Buffer {
@@ -134,7 +140,7 @@ class Output {
     if (needed <= this.#buffer.length) return
     if (needed > this.#bytesMax)
       throw new RangeError(`the decompressed size exceeds ${this.#bytesMax} bytes`)
-    const grown = Buffer.allocUnsafe(Math.min(this.#bytesMax, 2 * needed))
+    const grown = Buffer.allocUnsafe(Math.min(this.#bytesMax, 4 * needed))
     this.#buffer.copy(grown, 0, 0, this.#length)
     this.#buffer = grown
   }

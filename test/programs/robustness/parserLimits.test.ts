@@ -7,7 +7,9 @@ import { parseRange } from '../../../src/access/model.ts'
 import { parseAttributeChanges } from '../../../src/broker/admin/requests/attributes.ts'
 import { parseAddressRule } from '../../../src/broker/features/accounts/acl/addresses.ts'
 import { readTraces } from '../../../src/client/trace/traceRecords.ts'
+import { readIds } from '../../../src/mqtt/packets/packetIds.ts'
 import { encodeAddress, parseOrderCounts, parseOtherQueues } from '../../../src/protocol/index.ts'
+import { decodeLz4 } from '../../../src/protocol/messages/lz4.ts'
 import { SendMessageRequest } from '../../../src/proxy/wire/index.ts'
 import { decodeConfiguration } from '../../../src/raft/wire/index.ts'
 import { readLevelLog } from '../../../src/store/database/levelFormat.ts'
@@ -63,4 +65,22 @@ t.test("a block of a bucket's index expands to no more than a writer puts into o
   const block = Buffer.concat([Buffer.alloc(8), rows])
   block.writeUInt32BE(rows.length)
   t.throws(() => new IndexReader().read(block, () => {}), { code: 'ERR_BUFFER_TOO_LARGE' })
+})
+
+t.test("a session's damaged ranges yield no more than all packet identifiers", async t => {
+  for (const text of ['1-9999999', '1-65535,'.repeat(10)])
+    t.equal([...readIds(text)].length, 65_535)
+})
+
+t.test('an LZ4 match repeats the bytes before it, at any distance and length', async t => {
+  const wrong: string[] = []
+  for (const literals of ['a', 'abc', 'abcdefghijklmn'].map(text => Buffer.from(text)))
+    for (const length of [19, 24, 25, 28, 29, 273]) {
+      const plain = Buffer.alloc(literals.length + length, literals)
+      const sequence = [(literals.length << 4) | 15, ...literals, literals.length, 0, length - 19]
+      const body = Buffer.from([plain.length & 0xff, plain.length >> 8, 0, 0, ...sequence])
+      if (!decodeLz4(body, MIB).equals(plain)) wrong.push(`${length} bytes of ${literals}`)
+      t.throws(() => decodeLz4(body.subarray(0, -1), MIB), /ends within a match/)
+    }
+  t.strictSame(wrong, [])
 })

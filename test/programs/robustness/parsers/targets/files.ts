@@ -3,7 +3,7 @@
  * then repair the file or stop, so most findings here are stalls and exhausted memory.
  */
 import { crc32, deflateRawSync, inflateRawSync } from 'node:zlib'
-import { idsText, readIds } from '../../../../../src/mqtt/packets/packetIds.ts'
+import { readIds } from '../../../../../src/mqtt/packets/packetIds.ts'
 import type { PendingInstall } from '../../../../../src/raft/index.ts'
 import { inspectLog } from '../../../../../src/raft/log/recovery/inspect.ts'
 import { dumpState, loadState } from '../../../../../src/store/checkpoint/stateDump.ts'
@@ -195,7 +195,7 @@ export const parsers: readonly Parser[] = [
   textParser({
     name: 'mqtt-packet-ids',
     bytesMax: 256 * KIB,
-    texts: [idsText([7, 9, 10, 11, 12])],
+    texts: ['7,9-12'],
     words: [...',-9', '1-65535,'],
     parse: text => new Set(readIds(text)),
     handled: [Error]

@@ -21,6 +21,7 @@ import {
   ProtocolError,
   unpackBody
 } from '../../../../../src/protocol/index.ts'
+import { zstdFrames } from '../../../../../src/protocol/messages/zstdFrames.ts'
 import { addKeys, StoredMessageView } from '../../../../../src/store/parts.ts'
 import type { SeededRandom } from '../../../../helpers/seededRandom.ts'
 import { malformedBatch } from '../../hostile.ts'
@@ -136,6 +137,20 @@ export const parsers: readonly Parser[] = [
       return unpackBody(bytes, LZ4_FLAG).undecoded === null
     },
     handled: []
+  },
+  {
+    name: 'zstd-frames',
+    bytesMax: MESSAGE_BYTES_MAX,
+    words: ['\x00\x00\x00', '\x02\x00\x00a', '\x50\x2a\x4d\x18\x00\x00\x00\x00'],
+    // A frame with one raw block of one byte.
+    sample: (_, bytes) => repeated(Buffer.from('28b52ffd200109000061', 'hex'), bytes),
+    parse(bytes) {
+      let frames = 0
+      // `unpackBody` stops there. Its decoder is that of Node.js, and missing in version 20.
+      for (const _ of zstdFrames(bytes)) if (++frames > 256) return false
+      return true
+    },
+    handled: [RangeError]
   },
   {
     name: 'traces',
