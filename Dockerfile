@@ -19,6 +19,8 @@ FROM ${NODE}
 ENV HOME=/home/rocketmq \
     ROCKETMQ_HOME=/home/rocketmq/ledgermq \
     PATH=/home/rocketmq/ledgermq/bin:/usr/local/bin:/usr/bin:/bin
+# Clients of a published port arrive from the container's gateway, which is another machine for it.
+ENV LEDGERMQ_PROTECTED_MODE=off
 COPY --from=build /files /home
 USER 3000:3000
 WORKDIR ${ROCKETMQ_HOME}/bin

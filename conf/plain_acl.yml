@@ -1,6 +1,6 @@
 # Accounts and permissions for brokers with aclEnable=true. Changes take effect within a second. All .yml
-# files below conf/acl are read as well. These are RocketMQ's sample accounts: change their secret keys before
-# others can reach the brokers.
+# files below conf/acl are read as well. These are RocketMQ's sample accounts: they work only on the broker's own machine
+# until you change their secret keys.
 
 # Clients with these addresses need no account: 10.0.0.1, 10.0.0.*, 10.0.0.1-20, 10.0.0.{1,2,3}, and the IPv6 equivalents.
 # They have all permissions.

@@ -1,5 +1,13 @@
-import type { AccessRequirement, ClientHost, ResourceType } from '../protocol/index.ts'
-import { type Action, isHoldingTopic, SigningKey, SUB } from '../protocol/index.ts'
+import {
+  type AccessRequirement,
+  type Action,
+  type ClientHost,
+  isHoldingTopic,
+  type ResourceType,
+  SAMPLE_SECRET_KEYS,
+  SigningKey,
+  SUB
+} from '../protocol/index.ts'
 import { decide, forDelayedMessages, isForClients, type Policies } from './policies.ts'
 import { groupOfDeadLetters } from './resources.ts'
 import { REPLY } from './rules.ts'
@@ -51,6 +59,8 @@ export class Account {
   readonly name: string
   readonly secretKey: string
   readonly signingKey: SigningKey
+  /** Whether `secretKey` is a published sample, so that only the own machine may use it. */
+  readonly hasSampleSecret: boolean
   /** The same account with its previous password, while that is valid. */
   readonly previous: Account | null
   readonly isSuper: boolean
@@ -67,6 +77,7 @@ export class Account {
     this.name = o.name
     this.secretKey = o.secretKey
     this.signingKey = new SigningKey(o.secretKey)
+    this.hasSampleSecret = SAMPLE_SECRET_KEYS.includes(o.secretKey)
     const { previousSecretKey: secretKey, ...rest } = o
     this.previous = secretKey === undefined ? null : new Account({ ...rest, secretKey })
     this.isSuper = o.isSuper

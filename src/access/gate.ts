@@ -31,6 +31,7 @@ import { needsOf } from './needs.ts'
 import { provenAccount, type SecretVerifier } from './proof.ts'
 import { appliesToClient, isForMessages, topicNeed } from './resources.ts'
 import type { Rules } from './rules.ts'
+import { sampleSecretRejection } from './sampleSecrets.ts'
 
 /** Replaces the name of a resource in a rejection that must not reveal it. */
 const SECRET_NAME = '(that of the message)'
@@ -138,11 +139,25 @@ export class AccessGate {
   /** Returns whether the user's permissions can differ by address. */
   dependsOnHost(user: string): boolean {
     const account = this.account(user)
-    return account?.dependsOnHost === true || this.#isWhitelisted(account, ANY_HOST.remoteHostBytes)
+    return account?.dependsOnHost === true || this.#isWhitelisted(account, ANY_HOST)
   }
 
-  #isWhitelisted(account: Account | undefined, host: Buffer): boolean {
-    return this.#o.accounts.trusts(host) || account?.isTrustedFrom(host) === true
+  #isWhitelisted(account: Account | undefined, host: ClientHost): boolean {
+    return this.#o.accounts.trusts(host.remoteHostBytes) || this.#isTrusted(account, host)
+  }
+
+  /**
+   * Returns whether the account's own whitelist has this host. RocketMQ's sample file lists a whole
+   * private network for its admin, so the whitelist of a sample account is as local as its secret.
+   */
+  #isTrusted(account: Account | undefined, host: ClientHost): boolean {
+    return (
+      account?.isTrustedFrom(host.remoteHostBytes) === true && this.#isUsableFrom(account, host)
+    )
+  }
+
+  #isUsableFrom({ hasSampleSecret }: Account, host: ClientHost): boolean {
+    return !hasSampleSecret || host === ANY_HOST || this.#o.ownMachine.has(host.remoteHost)
   }
 
   #clientProblem(sender: Sender, need: AccessRequirement): string | null {
@@ -154,8 +169,7 @@ export class AccessGate {
     const account = this.account(name)
     // The codes of the server's access query, to which `authorizationWhitelist` applies.
     const queried = actions.includes('Pub') ? RequestCode.SEND_MESSAGE : RequestCode.PULL_MESSAGE
-    if (!this.#requiresPolicy(queried) || this.#isWhitelisted(account, host.remoteHostBytes))
-      return null
+    if (!this.#requiresPolicy(queried) || this.#isWhitelisted(account, host)) return null
     if (!this.allows(sender, this.operating[0]!)) return null
     // A deletion must not lift the restrictions of a console user.
     if (account === undefined)
@@ -186,7 +200,7 @@ export class AccessGate {
       const failure = mustAuthenticate ? this.#unauthenticated(request, origin, proof) : null
       if (failure !== null) return failure
       const account = accounts.find(accessKeyOf(request))
-      if (account?.isTrustedFrom(origin.remoteHostBytes) === true) {
+      if (account !== undefined && this.#isTrusted(account, origin)) {
         this.#o.trusted?.(origin, account.name)
         return null
       }
@@ -260,7 +274,7 @@ export class AccessGate {
     let account = accounts.find(signed.accessKey) ?? null
     while (account !== null && !signed.areSignedWith(account.signingKey, body))
       account = account.previous
-    if (account?.enabled !== true) return false
+    if (account?.enabled !== true || !this.#isUsableFrom(account, origin)) return false
     guesses?.succeeded(signed.accessKey, origin)
     if (!this.#requiresPolicy(code)) return this.#use(origin, account.baseline(origin))
     return (
@@ -402,7 +416,7 @@ export class AccessGate {
     if (!(isRequired || this.#requiresPolicy(code)) || accounts.trusts(origin.remoteHostBytes))
       return null
     const account = accounts.find(user)
-    return account?.isTrustedFrom(origin.remoteHostBytes) === true ? null : account
+    return this.#isTrusted(account, origin) ? null : account
   }
 
   #requiresPolicy(code: number): boolean {
@@ -421,7 +435,7 @@ export class AccessGate {
       this.#rejected(request, origin, reason, { remark, isAuthenticated: false })
     if (name === '') return reject(words.missingUser)
     const account = accounts.find(name)
-    if (account?.isTrustedFrom(origin.remoteHostBytes) === true) return null
+    if (this.#isTrusted(account, origin)) return null
     const proven = provenAccount(account, request, proof)
     if (proven === null) {
       guesses?.failed(name, origin, account !== undefined)
@@ -431,6 +445,7 @@ export class AccessGate {
     }
     guesses?.succeeded(name, origin)
     if (!proven.enabled) return reject(words.disabled(name))
+    if (!this.#isUsableFrom(proven, origin)) return reject(sampleSecretRejection(name))
     // The connection is closed when the previous password expires.
     if (proven !== account) this.#o.used?.(origin, proven.baseline(origin))
     return null

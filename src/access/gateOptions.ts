@@ -1,4 +1,4 @@
-import type { Logger } from '../platform/index.ts'
+import type { Logger, OwnMachine } from '../platform/index.ts'
 import type { Origin, RemotingCommand } from '../protocol/index.ts'
 import type { Account, Decision } from './account.ts'
 import type { PasswordGuesses } from './passwordGuesses.ts'
@@ -26,6 +26,8 @@ export interface GateOptions {
   readonly cluster: string
   readonly words: RejectionTexts
   readonly logger: Logger
+  /** The clients that may use an account with a sample secret. */
+  readonly ownMachine: Pick<OwnMachine, 'has'>
   /** Codes that need no signature; null if no request needs one. */
   readonly unsigned: ReadonlySet<number> | null
   /** Codes that need no policy; null if no request needs one. */

@@ -1,4 +1,4 @@
-import type { Logger, Platform } from '../platform/index.ts'
+import { type Logger, OwnMachine, type Platform } from '../platform/index.ts'
 import type { InitialUser, Origin, RemotingCommand } from '../protocol/index.ts'
 import { Account } from './account.ts'
 import { type AuditFiles, AuditTrail, type HandlerResult } from './audit/trail.ts'
@@ -47,6 +47,7 @@ export class OperatorsGate {
       cluster: '',
       words: rejectionTexts5,
       logger: options.logger,
+      ownMachine: new OwnMachine(options.platform),
       unsigned: exempt,
       exemptCodes: exempt,
       guesses: new PasswordGuesses(options.platform.clock),

@@ -415,11 +415,21 @@ export class AmqpGateway {
     connection.on('protocol_error', failed)
     connection.on('connection_error', () => {})
     connection.on('disconnected', () => {})
-    const clientConnection = new ClientConnection(context, connection, frames, access)
+    // A client can send links and messages without waiting for the response to its `open`, so a
+    // rejected one must not get the object that serves them.
+    const rejection = this.#engine.protectedMode.rejection(socket.remoteAddress)
+    const clientConnection =
+      rejection === null ? new ClientConnection(context, connection, frames, access) : null
+    const rejectOpen = (condition: string, description: string): void => {
+      connection.local.open.properties = OPEN_FAILED
+      connection.close({ condition, description })
+      frames.closeAfterLinger()
+    }
     const opening = platform.clock.after(OPEN_WITHIN_MS, () => frames.destroy())
     let clientId: string | null = null
     connection.on('connection_open', () => {
       opening.cancel()
+      if (rejection !== null) return rejectOpen(UNAUTHORIZED, rejection)
       const { max_frame_size: frameBytes } = connection
       // AMQP requires this size, and messages could not be split into smaller frames.
       if (frameBytes != null && !(frameBytes >= CLIENT_FRAME_BYTES_MIN))
@@ -430,11 +440,8 @@ export class AmqpGateway {
         admission.identify(frames, access.user) ??
         (context.endpointMemory.isExceeded ? MEMORY_FULL : null)
       frames.quota = admission.quotaOf(access.user)
-      if (overQuota !== null) {
-        connection.local.open.properties = OPEN_FAILED
-        connection.close({ condition: OVER_QUOTA, description: overQuota })
-        frames.closeAfterLinger()
-      } else if (isExclusiveId && this.#clients.has(id)) rejectDuplicateId(connection)
+      if (overQuota !== null) rejectOpen(OVER_QUOTA, overQuota)
+      else if (isExclusiveId && this.#clients.has(id)) rejectDuplicateId(connection)
       else {
         if (isExclusiveId) {
           clientId = id
@@ -450,7 +457,7 @@ export class AmqpGateway {
       if (clientId !== null) this.#clients.delete(clientId)
       clientId = null
       access.close()
-      clientConnection.close()
+      clientConnection?.close()
     }
     connection.on('connection_close', closed)
     frames.on('gone', () => {

@@ -5,6 +5,7 @@ import { type BrokerParts, CoreBroker } from './coreBroker.ts'
 import type { AccessControl } from './features/accounts/acl/index.ts'
 import { BrokerAudit } from './features/accounts/audit/index.ts'
 import { AccountChanges, AuthService, brokerGate } from './features/accounts/auth/index.ts'
+import { MemberSecrets } from './features/accounts/memberSecrets.ts'
 import { ClusterMetadata } from './features/clusterMetadata/index.ts'
 import { OtherGroups } from './features/forwarding/otherGroups.ts'
 import { SendPauses } from './features/forwarding/sendPauses.ts'
@@ -46,6 +47,7 @@ export class Broker extends CoreBroker implements AdminContext {
   readonly accountChanges: AccountChanges
   readonly listedMembers: ListedMembers = new ListedMembers(this)
   readonly knownHostAddresses = new Set(this.platform.network.hostAddresses())
+  override readonly memberSecrets: MemberSecrets = new MemberSecrets(this)
   readonly startedMs: number
   readonly #features: Features
 

@@ -1,4 +1,11 @@
-import { type Logger, type MetricFamily, ownVersion, type Platform } from '../platform/index.ts'
+import {
+  type Logger,
+  type MetricFamily,
+  OwnMachine,
+  ownVersion,
+  type Platform
+} from '../platform/index.ts'
+import type { PeerGuard } from '../raft/index.ts'
 import type { RemotingClient, RemotingServer } from '../remoting/index.ts'
 import type { WritableStore } from '../store/index.ts'
 import { MemberAdmission } from './cluster/admission.ts'
@@ -51,6 +58,7 @@ type Opened =
   | 'logger'
   | 'config'
   | 'secrets'
+  | 'protectedMode'
   | 'server'
   | 'client'
   | 'address'
@@ -81,6 +89,10 @@ export abstract class CoreBroker implements ClusterContext, ConsumeContext {
   readonly config: LiveConfig
   readonly store: WritableStore
   readonly secrets: BrokerParts['secrets']
+  readonly protectedMode: BrokerParts['protectedMode']
+  readonly ownMachine: OwnMachine
+  /** Decides which brokers are members, besides `raftSecret`; null if all are. */
+  readonly memberSecrets: PeerGuard | null = null
   readonly server: RemotingServer
   readonly client: RemotingClient
   readonly producers: ProducerTable
@@ -119,6 +131,8 @@ export abstract class CoreBroker implements ClusterContext, ConsumeContext {
     this.store = store
     this.identity = parts.identity
     this.secrets = parts.secrets
+    this.protectedMode = parts.protectedMode
+    this.ownMachine = new OwnMachine(platform)
     this.server = parts.server
     this.client = parts.client
     this.address = parts.address

@@ -57,6 +57,7 @@ import type { SendFeature } from './produce/stages.ts'
 
 type Whole = CoreBroker &
   AdminContext & {
+    readonly memberSecrets: Feature
     readonly slaves: Feature
     readonly migrating: Feature
     readonly audit: BrokerAudit
@@ -118,6 +119,7 @@ export function createFeatures(broker: Whole, fail: (reason: string) => void): F
     },
     broker.audit.feature,
     new KeyActivation(broker, fail),
+    broker.memberSecrets,
     secretRenewals(broker),
     secretsStatus(broker),
     // cluster

@@ -2,6 +2,7 @@ import {
   bufferLimit,
   checkTls,
   type Logger,
+  listenHostOf,
   memberTlsSettings,
   type Platform,
   ReusedBlocks,
@@ -9,7 +10,7 @@ import {
   withMemoryBudget
 } from '../platform/index.ts'
 import { encodeHost, hostText } from '../protocol/index.ts'
-import type { RaftOptions, RaftTimings } from '../raft/index.ts'
+import type { PeerGuard, RaftOptions, RaftTimings } from '../raft/index.ts'
 import { RemotingClient, RemotingServer, serverLimitsOn } from '../remoting/index.ts'
 import {
   openStore,
@@ -27,6 +28,7 @@ import {
 } from './config/index.ts'
 import { PullPath } from './consume/pull/index.ts'
 import { NO_AUDIT, OPEN_GATE } from './core/access.ts'
+import { peerGuard, protectedModeOf } from './core/members/peerAccess.ts'
 import { unmetered } from './core/metering.ts'
 import { readKeyFile, Secrets } from './core/secrets/index.ts'
 import { type BrokerParts, CoreBroker } from './coreBroker.ts'
@@ -124,11 +126,21 @@ export async function openWith<Made extends CoreBroker>(
     logger,
     inputShare: platform.memory.shares.input
   })
+  // No connection is handled before the broker starts.
+  let made: Made | null = null
+  const protectedMode = protectedModeOf(
+    config,
+    platform,
+    logger,
+    () => made?.store.raft.status() ?? null
+  )
+  const guard = peerGuard(protectedMode, () => made?.memberSecrets ?? null)
   const server = new RemotingServer({
+    protectedMode,
     clock: platform.clock,
     network: platform.network,
     logger,
-    host: settings.listenHost === '0.0.0.0' ? undefined : settings.listenHost,
+    host: listenHostOf(settings.listenHost),
     port: settings.listenPort,
     morePorts: [settings.listenPort - VIP_PORT_OFFSET, values.formerListenPort].filter(
       port => port > 0
@@ -152,7 +164,14 @@ export async function openWith<Made extends CoreBroker>(
       ...shared,
       settings: config.settings,
       async openStore(role) {
-        const store = await openStoreFor(config, platform, logger, addresses, role, options)
+        const store = await openStoreFor(
+          config,
+          platform,
+          logger,
+          addresses,
+          { ...role, guard },
+          options
+        )
         await identity.confirm(store).catch(async (error: unknown) => {
           await store.stop()
           throw error
@@ -164,12 +183,14 @@ export async function openWith<Made extends CoreBroker>(
         config,
         store,
         identity,
+        protectedMode,
         server,
         secrets: new Secrets(store, platform.random, keyFile),
         fail: reason => options.onFatal?.(reason),
         storeHost: encodeHost(await storeAddress(config, platform, logger), port)
       })
     })
+    made = broker
     const limitAnonymous = (): void => {
       if (!broker.gate.knowsUsers) return
       const { maxAnonymousConnections, anonymousConnectionTimeoutMillis } = config.values
@@ -282,7 +303,12 @@ function openStoreFor(
   platform: Platform,
   logger: Logger,
   addresses: { readonly brokerAddress: string; readonly internalAddress: string },
-  { follows = false, coreOnly = false, beforeFatal }: StoreRole,
+  {
+    follows = false,
+    coreOnly = false,
+    beforeFatal,
+    guard
+  }: StoreRole & { readonly guard: PeerGuard },
   options: CoreOptions
 ): Promise<WritableStore> {
   const { settings, values } = config
@@ -312,6 +338,7 @@ function openStoreFor(
               isRequired: values.raftSecretRequired
             }
           }),
+      guard,
       ...(settings.memberTls === null ? {} : { tls: memberTlsSettings(settings.memberTls) }),
       flushMode: settings.syncFlush ? 'sync' : 'async',
       flushIntervalMs: settings.flushIntervalMs,

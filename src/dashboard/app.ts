@@ -5,7 +5,7 @@ import { html } from 'hono/html'
 import { HTTPException } from 'hono/http-exception'
 import { languageDetector } from 'hono/language'
 import { ITSELF } from '../client/parts.ts'
-import { KeyedMutex, type Logger } from '../platform/index.ts'
+import { isLoopback, KeyedMutex, type Logger } from '../platform/index.ts'
 import { requireViewer, serveLogin } from './access/login.ts'
 import { apiPathOf, DEAD_LETTER_FILE } from './access/rules.ts'
 import type { Env, Viewers } from './access/viewers.ts'
@@ -28,8 +28,6 @@ const SEARCHES_MAX = 16
 const YEAR_S = 365 * 24 * 3600
 /** How long browsers keep style sheets and scripts, s. */
 const ASSET_S = 3600
-
-export const LOOPBACK = /^(localhost|127(\.\d+){3}|\[?::1\]?)$/
 
 /** Pages may only run the console's scripts, and must not be embedded in other pages. */
 const HEADERS = {
@@ -82,7 +80,7 @@ function prepareRequests(app: Hono<Env>, { sources, basePath, isPrivate }: AppOp
   app.use(async (context, next) => {
     // A foreign page could point its own host name to this machine's address and read the data (DNS
     // rebinding). With accounts it has no session.
-    if (isPrivate && !LOOPBACK.test(new URL(context.req.url).hostname))
+    if (isPrivate && !isLoopback(new URL(context.req.url).hostname))
       return context.text(
         'Without accounts, access is limited to this machine: use http://127.0.0.1 or http://localhost. docs/operating/console.md explains how to log in through a proxy.',
         421

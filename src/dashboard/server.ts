@@ -1,8 +1,16 @@
 import { type AuditFiles, AuditTrail } from '../access/index.ts'
-import { type Listener, serveHttp, TLS_DEFAULTS, type TlsSettings } from '../platform/index.ts'
+import {
+  isLoopback,
+  type Listener,
+  OwnMachine,
+  ProtectedMode,
+  serveHttp,
+  TLS_DEFAULTS,
+  type TlsSettings
+} from '../platform/index.ts'
 import { ConsoleAccounts } from './access/accounts.ts'
 import { Viewers, type ViewersOptions } from './access/viewers.ts'
-import { appOf, LOOPBACK } from './app.ts'
+import { appOf } from './app.ts'
 import { loadAssets } from './assets.ts'
 import { Audit } from './audit.ts'
 import { KnownSources, type SourcesOptions } from './nameServers/sources.ts'
@@ -21,8 +29,11 @@ export interface DashboardOptions
   readonly host: string | undefined
   /** Port; 0 for any free one. */
   readonly port: number
-  /** Whether viewers log in with an account of `users.properties`. Default false. */
-  readonly hasLogin?: boolean
+  /**
+   * Whether viewers log in with an account of `users.properties`. If it is undefined, they do not,
+   * and the console serves only its own machine.
+   */
+  readonly hasLogin?: boolean | undefined
   /** Prefix of all paths, such as `/mq`. Default none. */
   readonly basePath?: string | undefined
   /**
@@ -34,16 +45,16 @@ export interface DashboardOptions
 
 /**
  * Serves the console and its API. Without accounts, viewers on this machine may change
- * everything; others, if `host` admits them, see everything, including message bodies, and change
- * nothing. Rejects with the system error if the port cannot be opened, or the accounts file cannot
- * be read.
+ * everything if `host` admits no others. With `hasLogin: false`, others see everything, including
+ * message bodies, and change nothing. Rejects with the system error if the port cannot be opened,
+ * or the accounts file cannot be read.
  */
 export async function openDashboard(options: DashboardOptions): Promise<Listener> {
   const { logger, host, port, directory, client } = options
   const tls = new TlsSwitch(options.platform.network, options.tls ?? TLS_DEFAULTS)
   const platform = { ...options.platform, network: tls.network }
   const { clock, disk, random } = platform
-  const isPrivate = host !== undefined && LOOPBACK.test(host)
+  const isPrivate = host !== undefined && isLoopback(host)
   if (options.userHeader !== undefined && !(isPrivate && options.hasLogin))
     throw new Error(
       'A header with the user needs server.address=127.0.0.1, because others could send it too, and loginRequired=true, because the accounts have the roles.'
@@ -79,6 +90,7 @@ export async function openDashboard(options: DashboardOptions): Promise<Listener
       random,
       accounts,
       trail,
+      ownMachine: new OwnMachine(platform),
       role: isPrivate ? 'admin' : 'reader',
       userHeader: options.userHeader,
       addressHeader: options.addressHeader,
@@ -94,12 +106,28 @@ export async function openDashboard(options: DashboardOptions): Promise<Listener
     await audit.close()
     trail.stop()
   }
+  const protectedMode = new ProtectedMode({
+    platform,
+    logger,
+    server: 'console',
+    openingLine: 'rocketmq.config.loginRequired=true',
+    exposure: () => ({
+      hasAccounts: accounts !== null,
+      // Operators open the port to reach the console themselves, and not to publish its messages.
+      bindAddress: options.hasLogin === false ? (host ?? '0.0.0.0') : '',
+      hosts: []
+    })
+  })
   try {
     const server = await serveHttp({
       host,
       port,
       connectionsMax: CONNECTIONS_MAX,
-      handle: (request, address) => app.fetch(request, { address })
+      handle: (request, address) => {
+        const rejection = protectedMode.rejection(address)
+        if (rejection !== null) return new Response(rejection, { status: 403 })
+        return app.fetch(request, { address })
+      }
     })
     return {
       port: server.port,

@@ -10,8 +10,10 @@ import {
   endOfTick,
   type Listener,
   type Logger,
+  listenHostOf,
   type Network,
   type Platform,
+  ProtectedMode,
   type Socket,
   type Timer
 } from '../platform/index.ts'
@@ -52,6 +54,8 @@ export class Engine {
   readonly tails: Tails
   /** Maximum number of client connections, derived from the process's open files and memory. */
   readonly connectionsMax: number
+  /** Decides who may connect at all. */
+  readonly protectedMode: ProtectedMode
   readonly admission: Admission
   readonly inputs: Inputs
   readonly outputs: Outputs
@@ -84,6 +88,17 @@ export class Engine {
       home: () => new GatewayHome(backend, topic).recorded()
     })
     this.backend = backend
+    this.protectedMode = new ProtectedMode({
+      platform,
+      logger,
+      server: 'gateway',
+      openingLine: 'bindAddress=0.0.0.0',
+      exposure: () => ({
+        hasAccounts: accessKey !== undefined,
+        bindAddress: settings.bindAddress,
+        hosts: nameServers.split(/[;,]/)
+      })
+    })
     this.check = accessKey === undefined ? null : new AccessCheck(backend, true)
     this.routes = new Routes(backend)
     this.pops = new GatewayPops(backend)
@@ -126,8 +141,8 @@ export class Engine {
 
   /** Rejects if the port is taken. */
   listen(network: Network, port: number, accept: (socket: Socket) => void): Promise<Listener> {
-    const { bindAddress: host } = this.#settings
-    return network.listen({ ...(host === '' ? {} : { host }), port, tls: true }, accept)
+    const host = listenHostOf(this.#settings.bindAddress)
+    return network.listen({ host, port, tls: true }, accept)
   }
 
   /** Reports the memory to the brokers until `close`. */

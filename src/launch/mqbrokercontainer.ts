@@ -1,6 +1,12 @@
 import { Command } from 'commander'
 import { OperatorsGate } from '../access/index.ts'
-import { reasonOf, useReadThreads, withMemoryBudget } from '../platform/index.ts'
+import {
+  listenHostOf,
+  ProtectedMode,
+  reasonOf,
+  useReadThreads,
+  withMemoryBudget
+} from '../platform/index.ts'
 import {
   ascii,
   ConfigError,
@@ -75,7 +81,7 @@ await main(async () => {
     .split(':')
     .map(file => file.trim())
     .filter(file => file !== '')
-  const host = configured('bindAddress')
+  const bindAddress = configured('bindAddress') ?? ''
   const problems: string[] = []
   const accounts = {
     initAuthenticationUser: configured('initAuthenticationUser') ?? '',
@@ -103,11 +109,23 @@ await main(async () => {
       readConfig: file => openBrokerConfig(file, undefined, environment, platform)
     })
     recordSettingOrigin('listenPort', port)
+    const protectedMode = new ProtectedMode({
+      platform,
+      logger,
+      server: 'container',
+      openingLine: 'bindAddress=0.0.0.0',
+      exposure: () => ({
+        hasAccounts: Object.values(accounts).some(text => text !== ''),
+        bindAddress,
+        hosts: nameServers?.split(/[;,]/) ?? []
+      })
+    })
     const server = new RemotingServer({
+      protectedMode,
       clock,
       network,
       logger,
-      host,
+      host: listenHostOf(bindAddress),
       port,
       limits: serverLimitsOn(withMemoryBudget(platform, 'nameServer', OWN_MEMORY_BYTES))
     })

@@ -36,7 +36,7 @@ await main(async () => {
       .option('-n, --namesrvAddr <addresses>', 'Name servers, separated by ";"')
       .option(
         '--host <address>',
-        `Address to listen on (default ${HOST}); 0.0.0.0 admits everyone, read-only unless there are accounts`
+        `Address to listen on (default ${HOST}); with 0.0.0.0, users on other machines can log in`
       )
       .option('-p, --port <port>', `Port to listen on (default ${PORT})`, parsePort)
       .option('--base-path <path>', 'Path prefix of all pages, for a reverse proxy')
@@ -105,7 +105,7 @@ await main(async () => {
       host,
       port,
       directory,
-      hasLogin: loginRequired === true,
+      hasLogin: loginRequired,
       userHeader: given('rocketmq.config.userHeader'),
       addressHeader: given('rocketmq.config.addressHeader'),
       proxies: proxies === undefined ? [] : parseNameServers(proxies),

@@ -25,7 +25,22 @@ export interface Connected {
 }
 
 /** Handles CONNECT. Resolves to null if the client was rejected. */
-export async function connect(
+export function connect(
+  gateway: GatewayContext,
+  connection: MqttConnection,
+  packet: IConnectPacket
+): Promise<Connected | null> {
+  const reasonString = gateway.protectedMode.rejection(connection.socket.remoteAddress)
+  if (reasonString === null) return openSession(gateway, connection, packet)
+  const response = connack(packet, Reason.NOT_AUTHORIZED, false)
+  // Older versions have no place for a text: their operators find it in the gateway's log.
+  if (packet.protocolVersion === 5) response.properties = { reasonString }
+  connection.send(response)
+  connection.close(null)
+  return Promise.resolve(null)
+}
+
+async function openSession(
   gateway: GatewayContext,
   connection: MqttConnection,
   packet: IConnectPacket

@@ -1,5 +1,5 @@
 import type { Admission } from '../gateway/index.ts'
-import type { Logger, Platform } from '../platform/index.ts'
+import type { Logger, Platform, ProtectedMode } from '../platform/index.ts'
 import type { SessionsHost } from './sessions/host.ts'
 import type { Sessions } from './sessions/sessions.ts'
 import type { MqttSettings } from './settings.ts'
@@ -10,6 +10,7 @@ export interface GatewayContext
   readonly settings: MqttSettings
   readonly platform: Platform
   readonly logger: Logger
+  readonly protectedMode: ProtectedMode
   readonly admission: Admission
   readonly sessions: Sessions
 }

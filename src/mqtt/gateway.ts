@@ -7,6 +7,7 @@ import {
 import {
   type Listener,
   listenForWebSockets,
+  listenHostOf,
   type MemoryBudget,
   type Network,
   OPENING_MIN,
@@ -123,7 +124,7 @@ export class MqttGateway {
     this.#listeners.push(
       await webSockets(
         {
-          host: settings.bindAddress === '' ? undefined : settings.bindAddress,
+          host: listenHostOf(settings.bindAddress),
           port: settings.mqttWebSocketPort,
           tls: this.#options.tls,
           connectionsMax: this.#engine.connectionsMax + OPENING_MIN,
@@ -223,7 +224,8 @@ export class MqttGateway {
       requestRelease: (clientId, owner) => notices.send({ release: clientId, owner })
     })
     const parts = { access, readTopics, router, publisher, sessions, sharedSubscriptions, storages }
-    return { settings, platform, logger, admission: this.#engine.admission, ...parts }
+    const { protectedMode, admission } = this.#engine
+    return { settings, platform, logger, protectedMode, admission, ...parts }
   }
 
   #accept(context: GatewayContext, socket: Socket): void {

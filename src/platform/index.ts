@@ -67,7 +67,9 @@ export {
   trustLoadBalancers
 } from './sockets/connectionsByAddress.ts'
 export { networkOf } from './sockets/networkOf.ts'
+export { isLoopback, OwnMachine } from './sockets/ownMachine.ts'
 export { OwnPorts } from './sockets/ownPorts.ts'
+export { disableProtectedMode, type Exposure, ProtectedMode } from './sockets/protectedMode.ts'
 export { fill, type ReceiveBuffer } from './sockets/receiveBuffer.ts'
 export { OPENING_MIN } from './sockets/streams.ts'
 export { afterUptime, withUptimeTimeout } from './time/awake.ts'

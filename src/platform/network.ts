@@ -52,7 +52,7 @@ export interface Listener {
 
 export interface ListenOptions {
   /** IP address or host name; undefined for all. */
-  host?: string
+  host?: string | undefined
   port: number
   /**
    * How long an occupied port is retried, ms. Default 0. A broker's usual port is in the
@@ -160,4 +160,12 @@ const IPV4_MAPPED_PREFIX = '::ffff:'
 export function unmapIpv4(address: string | undefined): string {
   if (address === undefined) return ''
   return address.startsWith(IPV4_MAPPED_PREFIX) ? address.slice(IPV4_MAPPED_PREFIX.length) : address
+}
+
+/**
+ * Returns `ListenOptions.host` for the setting `bindAddress`. As in Java, 0.0.0.0 means all
+ * addresses, including those of IPv6.
+ */
+export function listenHostOf(bindAddress: string): string | undefined {
+  return bindAddress === '' || bindAddress === '0.0.0.0' ? undefined : bindAddress
 }

@@ -1,8 +1,11 @@
 import { AnyBroker, ClientInstance, resolveOptions, serveOneCluster } from '../client/parts.ts'
 import { AccessCheck, Admission, type GatewayOptions, reportMemory } from '../gateway/index.ts'
 import {
+  type Exposure,
+  listenHostOf,
   type MemoryBudget,
   OPENING_MIN,
+  ProtectedMode,
   reasonOf,
   type Timer,
   type TlsSettings,
@@ -41,6 +44,8 @@ const STOP_GRACE_MS = 3_000
 
 export interface ProxyServerOptions extends GatewayOptions<ProxySettings> {
   readonly tls: TlsSettings
+  /** Returns that of the broker in whose process the proxy runs. Both are one configuration. */
+  readonly brokerExposure?: (() => Exposure) | undefined
 }
 
 /**
@@ -57,6 +62,7 @@ export class ProxyServer {
   readonly #server: GrpcServer
   readonly #remoting: RemotingProxy
   readonly #check: AccessCheck
+  readonly #protectedMode: ProtectedMode
   readonly #connectionsMax: number
   /** null without access control. */
   readonly #admission: Admission | null
@@ -88,7 +94,20 @@ export class ProxyServer {
       logger.warn(
         'LMQ6003: authorizationEnabled without authenticationEnabled: clients can claim to be any user'
       )
-    this.#remoting = new RemotingProxy(backend, settings, this.#check, hasAccessControl)
+    this.#protectedMode = new ProtectedMode({
+      platform,
+      logger,
+      server: 'proxy',
+      openingLine: '"bindAddress": "0.0.0.0"',
+      exposure: () => exposureOf(options)
+    })
+    this.#remoting = new RemotingProxy(
+      backend,
+      settings,
+      this.#check,
+      hasAccessControl,
+      this.#protectedMode
+    )
     this.#connectionsMax = Math.floor(limits.connectionsMax / 2)
     const admission = new Admission(platform.clock, this.#connectionsMax, user =>
       this.#check.quotasOf(user)
@@ -171,8 +190,9 @@ export class ProxyServer {
     this.#client.nameServers.cluster().catch(() => {})
     await this.#server.start({
       admission,
+      protectedMode: this.#protectedMode,
       logger,
-      host: settings.bindAddress || undefined,
+      host: listenHostOf(settings.bindAddress),
       port: settings.grpcServerPort,
       tls,
       connectionsMax: this.#connectionsMax + (admission === null ? 0 : OPENING_MIN),
@@ -207,5 +227,15 @@ export class ProxyServer {
     this.#sending.close()
     this.#check.close()
     await this.#client.close()
+  }
+}
+
+function exposureOf({ settings, nameServers, brokerExposure }: ProxyServerOptions): Exposure {
+  const { bindAddress = '', hosts = [] } = brokerExposure?.() ?? {}
+  return {
+    hasAccounts:
+      settings.innerClientAuthenticationCredentials !== undefined || settings.authenticationEnabled,
+    bindAddress: settings.bindAddress || bindAddress,
+    hosts: [...nameServers.split(/[;,]/), settings.remotingAccessAddr, ...hosts]
   }
 }

@@ -53,12 +53,14 @@ export { copyNewLog, type DatedProposal, writeNewLog } from './node/newLog.ts'
 export { openRaft } from './node/open.ts'
 export type {
   ChangeResult,
+  ConnectingPeer,
   FollowerProgress,
   GroupAdmin,
   LogReader,
   MemberStatus,
   Membership,
   MembershipChange,
+  PeerGuard,
   Proposal,
   ProposalSource,
   RaftNode,

@@ -148,9 +148,12 @@ export interface RaftOptions {
   /** Returns the text that the other members get as `PeerStatus.settings`. Called each second. */
   settings?: () => string
   /**
-   * `raftSecret`: members prove to each other that they know it. Without it anybody may connect.
+   * `raftSecret`: members prove to each other that they know it, or else `previous`. Unless it is
+   * required, a peer without it is left to `guard`.
    */
   secret?: { readonly text: string; readonly previous?: string; readonly isRequired: boolean }
+  /** Default: anybody may connect, as far as `secret` and `tls` allow it. */
+  guard?: PeerGuard
   /** `raftTls…`: TLS between members, with certificates on both sides. Default: none. */
   tls?: TlsSettings
   flushMode: 'sync' | 'async'
@@ -419,4 +422,23 @@ export class RaftStartError extends Error {
     super(message)
     this.reason = reason
   }
+}
+
+/** A peer at the end of a handshake, in either direction. */
+export interface ConnectingPeer {
+  readonly id: string
+  /** Identifies its disk. Like `id`, it is only a claim unless `isProven`. */
+  readonly uid: string
+  /** Its IP address. */
+  readonly address: string
+  /** Whether it has proved a secret that this node has too. */
+  readonly isProven: boolean
+}
+
+/** Decides who may connect to a node, by what its application knows. Each handshake asks it. */
+export interface PeerGuard {
+  /** Returns the keys that prove membership at this IP address; with null, at any address. */
+  keys(address: string | null): readonly string[]
+  /** Returns why the peer is rejected, for the logs of both sides; null to admit it. */
+  rejection(peer: ConnectingPeer): string | null
 }

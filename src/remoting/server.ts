@@ -5,6 +5,7 @@ import {
   type Logger,
   type MemoryBudget,
   type Network,
+  type ProtectedMode,
   reasonOf,
   type Socket,
   type Timer
@@ -13,6 +14,7 @@ import { safeResponse } from '../protocol/index.ts'
 import { SocketConnection } from './connection.ts'
 import { Endpoint } from './endpoint.ts'
 import { CONNECTION_BYTES, type RemotingLimits, serverLimits } from './limits.ts'
+import { RejectedClients } from './rejectedClients.ts'
 import type {
   CloseListener,
   Connection,
@@ -44,6 +46,8 @@ export interface RemotingServerOptions {
   port: number
   /** Other ports with the same service; see `listenAlso`. */
   morePorts?: readonly number[]
+  /** Who may connect. Default: everybody. */
+  protectedMode?: Pick<ProtectedMode, 'rejection'> | undefined
   /** Whether its ports outlive this process if it has a supervisor. */
   supervised?: boolean
   /** The budget whose shares `connections`, `input` and `output` count this server's memory. */
@@ -64,6 +68,7 @@ export class RemotingServer {
   #listener: Listener | null = null
   /** By port. */
   readonly #more = new Map<number, { listener: Promise<Listener | null>; retry?: Timer }>()
+  #rejectedClients: RejectedClients | null = null
   #stopping = false
 
   constructor(options: RemotingServerOptions) {
@@ -217,6 +222,7 @@ export class RemotingServer {
     })
     const listenersClosed = Promise.all([this.#listener.close(), ...more])
     await this.#endpoint.endAll('server stopping', STOP_GRACE_MS)
+    await this.#rejectedClients?.stop()
     await listenersClosed
     this.#endpoint.stop()
   }
@@ -227,6 +233,13 @@ export class RemotingServer {
       // Without an address, the connection was reset before it was accepted. No client awaits
       // responses, and its requests must have no effect.
       socket.destroy()
+      return
+    }
+    const { protectedMode, clock, logger } = this.#options
+    const rejection = protectedMode?.rejection(socket.remoteAddress) ?? null
+    if (rejection !== null) {
+      this.#rejectedClients ??= new RejectedClients(clock, logger)
+      this.#rejectedClients.add(socket, rejection)
       return
     }
     if (connections.size >= limits.connectionsMax && !this.#evictFor(socket)) {

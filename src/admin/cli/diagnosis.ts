@@ -16,7 +16,7 @@ const BROKEN =
 /** The remarks of RocketMQ 4 and 5. They do not reveal whether an account exists. */
 const DENIALS = [
   ['account', /check signature failed|username cannot be null|No accessKey is configured/i],
-  ['account', /No acl config for |User:\S+ is disabled\./],
+  ['account', /No acl config for |User:\S+ is disabled\.|has a published sample password/],
   ['permission', /has no permission to access |Need admin permission |No default permission for /]
 ] as const
 

@@ -277,5 +277,12 @@ export const platformCodes: LogCodes = {
     summary: "The memory budgets of a broker container's brokers exceed its memory.",
     remedy:
       'List all brokers in `brokerConfigPaths`, and restart the container: it divides its memory among those.'
+  },
+  LMQ7090: {
+    level: 'warn',
+    summary:
+      'A client on another machine was rejected, because the server has no accounts and its configuration names no other machine (protected mode).',
+    remedy:
+      'If that client should have access, set up accounts, or add the line that `reason` names (docs/operating/security.md#protected-mode).'
   }
 }

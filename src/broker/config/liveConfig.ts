@@ -1,4 +1,4 @@
-import type { Platform } from '../../platform/index.ts'
+import type { Exposure, Platform } from '../../platform/index.ts'
 import {
   ConfigError,
   compareText,
@@ -8,6 +8,7 @@ import {
   parseValue
 } from '../../protocol/index.ts'
 import { ConfigFile } from './configFile.ts'
+import { exposureOf } from './exposure.ts'
 import { memoryDefaults } from './memoryDefaults.ts'
 import { parseConfig, specOf } from './parse.ts'
 import { compileSettings, type Settings } from './settings.ts'
@@ -81,6 +82,8 @@ export class LiveConfig {
   readonly #platform: Platform
   /** `values`, except for changes that wait for a restart, such as port and directories. */
   readonly #inEffect: ConfigValues
+  /** `#inEffect` without the values that the broker has chosen for itself. */
+  readonly #configured: ConfigValues
   #shared: string | null = null
   readonly #defaults: Partial<ConfigValues>
   /** The file as it was at the start. */
@@ -97,6 +100,7 @@ export class LiveConfig {
     const parsed = parseConfig(entries, this.#defaults)
     this.#atStart = parsed
     this.values = { ...parsed.values }
+    this.#configured = { ...parsed.values }
     this.unknown = parsed.unknown
     this.withoutEffect = parsed.withoutEffect
     this.limited = parsed.limited
@@ -113,6 +117,11 @@ export class LiveConfig {
     this.values.storePathCommitLog = this.settings.logDirectory
     this.#inEffect = { ...this.values }
     this.version = { counter: 0, timestampMs: platform.clock.wallMs() }
+  }
+
+  /** What the settings in effect say about clients on other machines. */
+  get exposure(): Exposure {
+    return exposureOf(this.#configured, this.settings)
   }
 
   /** The settings in effect that the members of a group compare. */
@@ -203,7 +212,7 @@ export class LiveConfig {
       const kept = result.changed.get('listenPort') === String(former) ? 0 : former
       changes.push(['formerListenPort', kept])
       result.changed.set('formerListenPort', String(kept))
-      this.#inEffect.formerListenPort = kept
+      this.#inEffect.formerListenPort = this.#configured.formerListenPort = kept
     }
     this.#apply(changes)
     if (result.applied.length > 0) for (const listener of this.#listeners) listener(result.applied)
@@ -216,7 +225,8 @@ export class LiveConfig {
     compileSettings(next, this.#platform)
     Object.assign(this.values, next)
     const live = changes.filter(([name]) => keySpec(name)?.effect === 'now')
-    Object.assign(this.#inEffect, Object.fromEntries(live))
+    for (const values of [this.#inEffect, this.#configured])
+      Object.assign(values, Object.fromEntries(live))
     // These derive from `brokerIP1`, `listenPort` and `brokerName`, but stay until a restart.
     const { peers, httpPort, internalHost, raftGroup } = this.settings
     this.settings = {

@@ -118,7 +118,7 @@ export const ownKeys = {
   raftSecretRequired: booleanKey(
     true,
     'start',
-    'With raftSecret: members without it are rejected. Use false while rolling the secret out to a running group.'
+    'With raftSecret or accounts: members that prove no secret are rejected. Use false while rolling raftSecret out to a running group.'
   ),
   accountsLeaseMillis: intKey(
     15_000,

@@ -292,7 +292,7 @@ export function compileSettings(values: ConfigValues, platform: Platform): Setti
     internalHost: ownHost(values, platform),
     haHost,
     masterAddress: masterAddress(values, problems),
-    listenHost: values.bindAddress,
+    listenHost: values.bindAddress || '0.0.0.0',
     listenPort: values.listenPort,
     nameServers: addresses('namesrvAddr', values, '127.0.0.1:9876;192.168.0.1:9876', problems),
     rocketmqMasters: addresses(

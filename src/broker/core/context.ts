@@ -1,4 +1,4 @@
-import type { Logger, Platform } from '../../platform/index.ts'
+import type { Logger, OwnMachine, Platform, ProtectedMode } from '../../platform/index.ts'
 import type { RemotingClient, RemotingServer } from '../../remoting/index.ts'
 import type { Store } from '../../store/index.ts'
 import type { LiveConfig } from '../config/index.ts'
@@ -38,6 +38,9 @@ export interface CoreContext {
   /** Messages stored and pulled per second, and the utilization of the event loop. */
   readonly rates: RuntimeRates
   readonly memoryReports: MemoryReports
+  /** Decides who may connect at all. */
+  readonly protectedMode: ProtectedMode
+  readonly ownMachine: OwnMachine
   /** Decides what clients may do; everything if no access control is configured. */
   readonly gate: Gate
   readonly admission: Admission

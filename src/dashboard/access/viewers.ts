@@ -1,10 +1,17 @@
 import { createHmac } from 'node:crypto'
 import type { Context } from 'hono'
 import { deleteCookie, getCookie, setCookie } from 'hono/cookie'
+import { HTTPException } from 'hono/http-exception'
 import { decode, sign, verify } from 'hono/jwt'
 import { auth } from 'hono/utils/basic-auth'
-import { type Attempt, type AuditTrail, shortened } from '../../access/index.ts'
-import type { Clock, Random } from '../../platform/index.ts'
+import {
+  type Attempt,
+  type AuditTrail,
+  SAMPLE_CONSOLE_PASSWORDS,
+  sampleSecretRejection,
+  shortened
+} from '../../access/index.ts'
+import type { Clock, OwnMachine, Random } from '../../platform/index.ts'
 import type { ClusterSource } from '../source.ts'
 import type { Language } from '../texts/texts.ts'
 import type { Account, ConsoleAccounts, Role } from './accounts.ts'
@@ -35,6 +42,7 @@ export interface ViewersOptions {
   /** null if the console has no accounts. */
   readonly accounts: ConsoleAccounts | null
   readonly trail: AuditTrail
+  readonly ownMachine: OwnMachine
   /** Role of all viewers if there are no accounts. */
   readonly role: Role
   /** Header in which a proxy names the user that it has authenticated. Needs accounts. */
@@ -132,7 +140,24 @@ export class Viewers {
     const account = (await accounts?.login(name, password, this.#addressOf(context))) ?? null
     if (account === null)
       trail.deny(this.#attemptOf(context, name, 'LOGIN'), 'wrong name or password', false)
+    else if (SAMPLE_CONSOLE_PASSWORDS.includes(password) && !this.#isLocal(context)) {
+      const message = sampleSecretRejection(name)
+      trail.deny(this.#attemptOf(context, name, 'LOGIN'), message, false)
+      throw new HTTPException(403, { message })
+    }
     return account
+  }
+
+  /** A reverse proxy on this machine has a local address, but may serve anybody. */
+  #isLocal(context: Context<Env>): boolean {
+    const { ownMachine } = this.#options
+    const forwarded = context.req.header('x-forwarded-for') ?? context.req.header('x-real-ip')
+    const addresses = [
+      context.env.address,
+      this.#addressOf(context),
+      ...(forwarded?.split(',') ?? [])
+    ]
+    return addresses.every(address => ownMachine.has(address.trim()))
   }
 
   #addressOf({ req, env }: Context<Env>): string {

@@ -117,7 +117,7 @@ export async function readLayout(
     )
   const folder = conf === TWO_GROUPS_CONF ? GROUPS_CONF : conf
   const host = requestedHost ?? (await saved(stateDirectory, 'host', disk)) ?? LOOPBACK
-  const bindAddress = host === LOOPBACK ? LOOPBACK : ''
+  const bindAddress = host === LOOPBACK ? LOOPBACK : '0.0.0.0'
   const bound = `bindAddress=${bindAddress}\n`
   const advertised = (sample: string): string =>
     `${sample.replace(/^brokerIP1=.*\n/m, '')}brokerIP1=${host}\n${bound}`

@@ -5,6 +5,7 @@ import {
   addressList,
   checkTls,
   createRealPlatform,
+  disableProtectedMode,
   findSupervisor,
   keepFilesPrivate,
   LOG_FORMATS,
@@ -51,6 +52,8 @@ export interface Environment {
   unlimitedAddresses: readonly string[]
   /** LEDGERMQ_LOAD_BALANCERS: IP addresses and ranges that may use the PROXY protocol. */
   loadBalancers: readonly string[]
+  /** LEDGERMQ_PROTECTED_MODE, else on. */
+  protectedMode: 'on' | 'off'
 }
 
 /** @throws Error that explains an invalid value. */
@@ -68,7 +71,8 @@ export function readEnvironment(): Environment {
     logFormat: oneOf(LOG_FORMATS, 'LEDGERMQ_LOG_FORMAT', 'text'),
     connectionsPerAddress: connectionsPerAddress(),
     unlimitedAddresses: addressesIn('LEDGERMQ_UNLIMITED_ADDRESSES'),
-    loadBalancers: addressesIn('LEDGERMQ_LOAD_BALANCERS')
+    loadBalancers: addressesIn('LEDGERMQ_LOAD_BALANCERS'),
+    protectedMode: oneOf(['on', 'off'], 'LEDGERMQ_PROTECTED_MODE', 'on')
   }
 }
 
@@ -140,8 +144,11 @@ export function localPlatform(logger?: Logger): Platform {
 export async function serverPlatform(logger: Logger): Promise<Platform> {
   const tls = tlsOfEnvironment()
   if (tls.mode === 'enforcing') await checkTls(tls)
-  const { connectionsPerAddress, unlimitedAddresses, loadBalancers } = readEnvironment()
+  const { connectionsPerAddress, unlimitedAddresses, loadBalancers, protectedMode } =
+    readEnvironment()
   trustLoadBalancers(loadBalancers)
+  // Load balancers are other machines that the operator has named.
+  if (protectedMode === 'off' || loadBalancers.length > 0) disableProtectedMode()
   if (loadBalancers.length > 0)
     findSupervisor()?.send({ type: 'loadBalancers', addresses: loadBalancers })
   limitConnectionsByAddress(connectionsPerAddress, logger, unlimitedAddresses)

@@ -36,6 +36,8 @@ export async function startMetrics(
     const server = await serveMetrics({
       host: host === '0.0.0.0' ? undefined : host,
       port,
+      // An operator who names an address for the metrics means them to be read there.
+      protectedMode: values.metricsPromExporterHost === '' ? broker.protectedMode : undefined,
       logger,
       processLabels: {
         cluster: settings.clusterName,

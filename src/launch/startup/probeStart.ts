@@ -11,7 +11,15 @@ export async function startProbes(
   broker: () => Broker | null
 ): Promise<Listener | null> {
   try {
-    return await serveText({ host, port, handle: path => handleProbe(broker(), path) })
+    const protectedMode = {
+      rejection: (from: string) => broker()?.protectedMode.rejection(from) ?? null
+    }
+    return await serveText({
+      host,
+      port,
+      protectedMode,
+      handle: path => handleProbe(broker(), path)
+    })
   } catch (error) {
     logger.warn('LMQ7013: Cannot serve load balancer probes: set another httpPort', {
       host,

@@ -2,6 +2,7 @@ import { join } from 'node:path'
 import {
   createRealPlatform,
   type Disk,
+  type Exposure,
   type Logger,
   type OwnPorts,
   type Platform,
@@ -24,6 +25,8 @@ export interface ProxyStart {
   readonly mode: 'CLUSTER' | 'LOCAL'
   /** Ports of a broker in this process, which is reached in memory. */
   readonly ownPorts?: OwnPorts
+  /** Returns what the configuration of that broker says about other machines. */
+  readonly brokerExposure?: () => Exposure
 }
 
 /**
@@ -63,7 +66,8 @@ export async function openProxy(
     settings,
     platform: { ...platform, network: start.ownPorts?.extend(network) ?? network },
     logger,
-    tls
+    tls,
+    brokerExposure: start.brokerExposure
   })
 }
 

@@ -1,8 +1,8 @@
 /** Warnings of the check: findings that do not prevent a live migration. */
 import { keySpec } from '../../broker/index.ts'
-import { timeToLiveMs, topicKindOf } from '../../protocol/index.ts'
+import { SAMPLE_SECRET_KEYS, timeToLiveMs, topicKindOf } from '../../protocol/index.ts'
 import type { SharedSettings } from '../files/sourceSettings.ts'
-import { hasPlainAcl, type PlainAcl, SAMPLE_SECRET_KEY } from '../live/accounts.ts'
+import { hasPlainAcl, type PlainAcl } from '../live/accounts.ts'
 import { hasController } from '../live/controller.ts'
 import { POPS_IN_ROCKSDB } from '../live/loggedPops.ts'
 import { namesText } from '../verify/findings.ts'
@@ -50,10 +50,12 @@ export function accountWarnings(
     return [
       `RocketMQ does not report its accounts: copy its ${ACL_FILE} and conf/acl to the same paths below the new files' directory`
     ]
-  const weak = acl.accounts.filter(({ secretKey }) => secretKey === SAMPLE_SECRET_KEY)
+  const weak = acl.accounts.filter(({ secretKey }) => SAMPLE_SECRET_KEYS.includes(secretKey ?? ''))
   if (weak.length === 0) return []
   const names = namesText(weak.map(({ accessKey }) => accessKey))
-  return [`These accounts of RocketMQ have the sample secret key, which everybody knows: ${names}`]
+  return [
+    `These accounts of RocketMQ have the sample secret key, which everybody knows: ${names}. The new group rejects them from other machines, so change their keys before you move their clients`
+  ]
 }
 
 /** Returns the reasons for which `migrate rollback` would reject a group with this content. */

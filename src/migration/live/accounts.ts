@@ -17,9 +17,6 @@ import type { Users } from '../files/savedUsers.ts'
 import type { Findings } from '../verify/findings.ts'
 import type { RemoteBroker } from './remoteBroker.ts'
 
-/** Secret key of the accounts in the sample `plain_acl.yml`. */
-export const SAMPLE_SECRET_KEY = '12345678'
-
 type Settings = ReadonlyMap<string, string>
 type Dependencies = Pick<MigrationContext, 'access' | 'auth' | 'config'>
 
@@ -163,7 +160,7 @@ function comparePlain({ access }: Dependencies, acl: PlainAcl | null, findings: 
   }
   for (const name of access.names()) {
     if (accounts.has(name)) continue
-    if (access.find(name)!.secretKey === SAMPLE_SECRET_KEY)
+    if (access.find(name)!.hasSampleSecret)
       findings.differ('account', name, 'has the sample secret key, which everybody knows')
     else if (acl !== null) findings.note('Accounts that only the copy has', name)
   }

@@ -1,9 +1,8 @@
 import type { Logger } from '../logger.ts'
 import { reasonOf } from '../logging/reasonOf.ts'
 import type { Listener } from '../network.ts'
-import type { ListenAddress } from '../sockets/openPort.ts'
 import { Mutex } from '../time/mutex.ts'
-import { serveText } from './textServer.ts'
+import { serveText, type TextServerOptions } from './textServer.ts'
 
 const TEXT_FORMAT = 'text/plain; version=0.0.4; charset=utf-8'
 
@@ -24,7 +23,7 @@ export interface MetricFamily {
   readonly values: readonly MetricValue[]
 }
 
-export interface MetricsServerOptions extends ListenAddress {
+export interface MetricsServerOptions extends Omit<TextServerOptions, 'handle'> {
   readonly logger: Logger
   /** Labels of the process' own metrics: processor time, memory, stalls of the event loop. */
   readonly processLabels?: Readonly<Record<string, string>>
@@ -56,6 +55,7 @@ export async function serveMetrics(options: MetricsServerOptions): Promise<Liste
   return serveText({
     host: options.host,
     port: options.port,
+    protectedMode: options.protectedMode,
     handle: async path =>
       path === '/metrics' || path === '/'
         ? { status: 200, body: await collectExclusively(), type: TEXT_FORMAT }

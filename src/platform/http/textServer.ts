@@ -2,8 +2,9 @@ import http from 'node:http'
 import { promisify } from 'node:util'
 import { gzip } from 'node:zlib'
 import { reasonOf } from '../logging/reasonOf.ts'
-import type { Listener } from '../network.ts'
+import { type Listener, unmapIpv4 } from '../network.ts'
 import { type ListenAddress, openHttpPort } from '../sockets/openPort.ts'
+import type { ProtectedMode } from '../sockets/protectedMode.ts'
 
 const gzipped = promisify(gzip)
 /** Further connections are closed at once. */
@@ -19,6 +20,8 @@ export interface TextResponse {
 }
 
 export interface TextServerOptions extends ListenAddress {
+  /** Who may connect. Default: everybody. */
+  readonly protectedMode?: Pick<ProtectedMode, 'rejection'> | undefined
   /** Returns null for an unknown path. An exception becomes a 500 response with its message. */
   readonly handle: (path: string) => Promise<TextResponse | null>
 }
@@ -32,8 +35,11 @@ const NOT_FOUND: TextResponse = { status: 404, body: '' }
 export async function serveText(options: TextServerOptions): Promise<Listener> {
   const server = http.createServer((request, response) => {
     const path = (request.url ?? '/').split('?', 1)[0]!
-    options
-      .handle(path)
+    const rejection =
+      options.protectedMode?.rejection(unmapIpv4(request.socket.remoteAddress)) ?? null
+    const result =
+      rejection === null ? options.handle(path) : Promise.resolve({ status: 403, body: rejection })
+    result
       .catch((error: unknown) => ({ status: 500, body: reasonOf(error) }))
       .then(result => send(request, response, result ?? NOT_FOUND))
       .catch(() => response.destroy())

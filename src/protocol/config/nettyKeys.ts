@@ -19,7 +19,13 @@ export const nettyKeys = {
     0,
     65_535
   ),
-  bindAddress: protecting(stringKey('0.0.0.0', 'start', 'Address on which the port is opened.')),
+  bindAddress: protecting(
+    stringKey(
+      '',
+      'start',
+      'Address on which the port is opened; empty or 0.0.0.0 for all. Any but a loopback address ends protected mode (docs/operating/security.md).'
+    )
+  ),
   serverChannelMaxIdleTimeSeconds: intKey(
     120,
     'now',

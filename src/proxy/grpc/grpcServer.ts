@@ -9,6 +9,7 @@ import {
   listenForHttp2,
   type MemoryBudget,
   type Platform,
+  type ProtectedMode,
   type Timer
 } from '../../platform/index.ts'
 import { streamWindowBytes } from './callMemory.ts'
@@ -24,6 +25,11 @@ const SWEEP_MS = 1_000
 /** Handles a call. It reads the request and ends the response. */
 export type GrpcHandler = (call: GrpcCall) => void
 
+export interface GrpcListenOptions extends Omit<Http2ListenOptions, 'clock' | 'streamBytesMax'> {
+  /** Who may call. Default: everybody. */
+  readonly protectedMode?: Pick<ProtectedMode, 'rejection'> | undefined
+}
+
 /** Serves gRPC over HTTP/2. */
 export class GrpcServer implements CallOwner {
   readonly memory: MemoryBudget
@@ -34,6 +40,7 @@ export class GrpcServer implements CallOwner {
   /** Bytes by connection. */
   readonly #held = new Map<Http2Connection, number>()
   #heldBytes = 0
+  #protectedMode: GrpcListenOptions['protectedMode']
   #listener: Http2Listener | null = null
   #sweep: Timer | null = null
 
@@ -61,7 +68,8 @@ export class GrpcServer implements CallOwner {
   }
 
   /** Rejects with the system error if it cannot listen (EADDRINUSE, EACCES …). */
-  async start(options: Omit<Http2ListenOptions, 'clock' | 'streamBytesMax'>): Promise<void> {
+  async start({ protectedMode, ...options }: GrpcListenOptions): Promise<void> {
+    this.#protectedMode = protectedMode
     const common = {
       clock: this.#clock,
       streamBytesMax: this.#heldBytesMax,
@@ -95,6 +103,11 @@ export class GrpcServer implements CallOwner {
     const call = new GrpcCall(stream, peer, this.#clock.wallMs(), this)
     if (!call.header('content-type').startsWith('application/grpc')) {
       stream.end(UNSUPPORTED_MEDIA_TYPE, null, {})
+      return
+    }
+    const rejection = this.#protectedMode?.rejection(peer.address) ?? null
+    if (rejection !== null) {
+      call.end(GrpcStatus.PERMISSION_DENIED, rejection)
       return
     }
     const path = call.header(':path')

@@ -1,16 +1,21 @@
-import { FAIR_FRACTION, type MemoryUsage, reasonOf } from '../../platform/index.ts'
+import { rejectionTexts4, rejectionTexts5 } from '../../access/index.ts'
+import { FAIR_FRACTION, type MemoryUsage, type OwnMachine, reasonOf } from '../../platform/index.ts'
 import {
+  AccessField,
+  accessKeyOf,
   type Credentials,
   declarations,
   HeartbeatData,
   hostText,
   isOneway,
+  isSignedWith,
   mayGetNoResponse,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
   requestOf,
   response,
+  SAMPLE_SECRET_KEYS,
   signRequest
 } from '../../protocol/index.ts'
 import type { Connection } from '../../remoting/index.ts'
@@ -30,9 +35,10 @@ interface Upstream {
   readonly address: string
   readonly connection: Connection
   /**
-   * Resolves when the broker knows the client's address, and the checks that the proxy requires.
+   * Resolves when the broker knows the checks that the proxy requires: to whether it has also
+   * accepted the client's address.
    */
-  readonly ready: Promise<void>
+  readonly ready: Promise<boolean>
 }
 
 /**
@@ -55,8 +61,16 @@ export class BrokerRelay {
   readonly #enforcementFields: Readonly<Record<string, string>> | null
   readonly #credentials: Credentials | undefined
   readonly #output: MemoryUsage
+  readonly #ownMachine: OwnMachine
 
-  constructor(client: Connection, brokers: Brokers, settings: ProxySettings, output: MemoryUsage) {
+  constructor(
+    client: Connection,
+    brokers: Brokers,
+    settings: ProxySettings,
+    output: MemoryUsage,
+    ownMachine: OwnMachine
+  ) {
+    this.#ownMachine = ownMachine
     this.#output = output
     const enforcementFields = enforcementFieldsOf(settings)
     this.#credentials = settings.innerClientAuthenticationCredentials
@@ -127,7 +141,8 @@ export class BrokerRelay {
 
   async #send(brokerName: string, request: RemotingCommand): Promise<RemotingCommand | null> {
     const { connection, ready } = await this.#upstream(brokerName)
-    await ready
+    if (!(await ready) && this.#wouldPassAsLocal(request, connection))
+      return await this.#sendWithoutSignature(brokerName, request)
     const timeoutMs = mayGetNoResponse(request) ? SILENCE_TIMEOUT_MS : RESPONSE_TIMEOUT_MS
     // Each connection assigns its own request numbers.
     if (isOneway(request)) {
@@ -144,6 +159,35 @@ export class BrokerRelay {
     return reply
   }
 
+  /**
+   * Returns whether a client on another machine has signed with a sample secret, for a broker on
+   * this one. A broker that sees only the proxy's address would accept that signature.
+   */
+  #wouldPassAsLocal(request: RemotingCommand, { remoteHost: brokerHost }: Connection): boolean {
+    if (accessKeyOf(request) === '' || this.#ownMachine.has(this.#client.remoteHost)) return false
+    // The broker's address is unknown until the connection is established.
+    if (brokerHost !== '' && !this.#ownMachine.has(brokerHost)) return false
+    return SAMPLE_SECRET_KEYS.some(secretKey => isSignedWith(secretKey, request))
+  }
+
+  /**
+   * Leaves the decision to the broker. One without accounts must still serve the request, because
+   * an unchanged `mqadmin` signs everything with the sample.
+   */
+  async #sendWithoutSignature(
+    brokerName: string,
+    request: RemotingCommand
+  ): Promise<RemotingCommand | null> {
+    const extFields = { ...request.extFields, [AccessField.SIGNATURE]: '' }
+    const reply = await this.#send(brokerName, { ...request, extFields })
+    const isDenied = [rejectionTexts4, rejectionTexts5].some(
+      ({ prefix, badSignature }) => reply?.remark === prefix + badSignature(accessKeyOf(request))
+    )
+    if (reply === null || !isDenied) return reply
+    const remark = `${reply.remark} (A published sample password works only on the broker's own machine.)`
+    return { ...reply, remark }
+  }
+
   async #upstream(brokerName: string): Promise<Upstream> {
     const address = await this.#brokers.leader(brokerName)
     const known = this.#upstreams.get(brokerName)
@@ -154,9 +198,10 @@ export class BrokerRelay {
     for (const former of this.#opened) if (former.closed) this.#opened.delete(former)
     this.#opened.add(connection)
     const heartbeat = this.#heartbeat
-    const ready = this.#introduce(connection).then(() => {
-      if (heartbeat !== null)
+    const ready = this.#introduce(connection).then(isIntroduced => {
+      if (heartbeat !== null && (isIntroduced || !this.#wouldPassAsLocal(heartbeat, connection)))
         connection.invoke({ ...heartbeat }, RESPONSE_TIMEOUT_MS).catch(() => {})
+      return isIntroduced
     })
     const upstream = { address, connection, ready }
     this.#upstreams.set(brokerName, upstream)
@@ -164,12 +209,12 @@ export class BrokerRelay {
   }
 
   /**
-   * Sends the client's address to the broker, for whitelists and policies. Rejects if the broker
-   * would ignore the checks that the proxy requires.
+   * Sends the client's address to the broker, for whitelists and policies, and resolves to whether
+   * it has accepted it. Rejects if the broker would ignore the checks that the proxy requires.
    */
-  async #introduce(connection: Connection): Promise<void> {
+  async #introduce(connection: Connection): Promise<boolean> {
     const enforcementFields = this.#enforcementFields
-    if (enforcementFields === null && this.#credentials === undefined) return
+    if (enforcementFields === null && this.#credentials === undefined) return false
     try {
       const { remoteHost: address, remotePort: port } = this.#client
       const query = requestOf(RequestCode.CHECK_ACCESS, {
@@ -180,6 +225,7 @@ export class BrokerRelay {
       const { code, body, remark } = await connection.invoke(query, CLIENT_TIMEOUT_MS)
       if (enforcementFields !== null && (code !== ResponseCode.SUCCESS || body === null))
         throw new Error(`the broker cannot check clients for this proxy: ${remark ?? 'upgrade it'}`)
+      return code === ResponseCode.SUCCESS
     } catch (error) {
       connection.close(reasonOf(error))
       throw error

@@ -2,6 +2,7 @@ import { proxyRules } from '../../access/index.ts'
 import { ClientError } from '../../client/index.ts'
 import { type Backend, TtlCache } from '../../client/parts.ts'
 import type { AccessCheck } from '../../gateway/index.ts'
+import { listenHostOf, OwnMachine, type ProtectedMode } from '../../platform/index.ts'
 import {
   AccessField,
   abilitiesOf,
@@ -71,7 +72,8 @@ export class RemotingProxy {
     backend: Backend,
     settings: ProxySettings,
     check: AccessCheck,
-    hasAccessControl: boolean
+    hasAccessControl: boolean,
+    protectedMode: ProtectedMode
   ) {
     this.#check = check
     this.#hasAccessControl = hasAccessControl
@@ -86,7 +88,8 @@ export class RemotingProxy {
       clock,
       network,
       logger,
-      host: settings.bindAddress || undefined,
+      protectedMode,
+      host: listenHostOf(settings.bindAddress),
       port: settings.remotingListenPort,
       memory: platform.memory,
       limits: {
@@ -100,8 +103,9 @@ export class RemotingProxy {
     this.#brokers = brokers
     this.#sendBacks = new KeptSendBacks(platform, logger)
     this.#accessIp = new TtlCache(clock, ADDRESS_TTL_MS, name => network.addressOf(name))
+    const ownMachine = new OwnMachine(platform)
     this.#server.onConnection(connection => {
-      connection.attachment = new BrokerRelay(connection, brokers, settings, output)
+      connection.attachment = new BrokerRelay(connection, brokers, settings, output, ownMachine)
     })
     this.#server.handleDefault((request, connection) =>
       proxyRules.has(request.code)

@@ -85,8 +85,6 @@ export class Driver {
       event => this.#submitHello(event),
       peerId => host.peerAddressChanged(peerId)
     )
-    const secret =
-      options.secret === undefined ? null : new SharedSecret(options.secret, platform.random)
     this.transport = new Transport({
       platform:
         tls === undefined ? platform : { ...platform, network: withTls(platform.network, tls) },
@@ -94,7 +92,7 @@ export class Driver {
       host: options.listenHost,
       port,
       timings,
-      secret,
+      secret: new SharedSecret(options, platform.random),
       events: this
     })
     const wall = groupClock(core, options, this.transport)

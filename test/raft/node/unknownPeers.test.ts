@@ -13,6 +13,7 @@ import {
 import { DEFAULT_TIMINGS } from '../../../src/raft/core/index.ts'
 import { Inbound, type InboundEvents } from '../../../src/raft/node/transport/inbound.ts'
 import { PeerStream, type PeerStreamEvents } from '../../../src/raft/node/transport/peerStream.ts'
+import { SharedSecret } from '../../../src/raft/node/transport/sharedSecret.ts'
 import {
   Capability,
   encodeFrameHead,
@@ -300,7 +301,7 @@ async function streamTo(
     {
       platform: createRealPlatform(),
       logger,
-      secret: null,
+      secret: new SharedSecret({}, createRealPlatform().random),
       timings: {
         ...DEFAULT_TIMINGS,
         reconnectMinMs: 20,
@@ -390,7 +391,12 @@ t.test('a member that does not read its replies loses its connection', async t =
     chunkDone: () => {}
   }
   const platform = createRealPlatform()
-  const inbound = new Inbound({ platform, logger: silentLogger, secret: null, events })
+  const inbound = new Inbound({
+    platform,
+    logger: silentLogger,
+    secret: new SharedSecret({}, platform.random),
+    events
+  })
   const port = await freePort()
   await inbound.listen(port)
   const member = new Outsider(port)

@@ -114,6 +114,9 @@ export class Dispatcher {
       this.#broker.server.identify(connection, connection.account ?? '')
       return response(ResponseCode.SUCCESS)
     }
+    // The supervisor of a broker that is down relays whoever connects to it.
+    const rejection = this.#broker.protectedMode.rejection(client.host)
+    if (rejection !== null) return response(ResponseCode.NO_PERMISSION, rejection)
     const { rejectAll } = this.#broker.admission.state
     if (rejectAll !== null) return unavailable(rejectAll)
     connection.actFor(client.host, client.port)

@@ -219,30 +219,33 @@ export class Inbound {
    * Hello needs no proof. An unauthenticated peer learns nothing else.
    */
   #challenge(socket: Socket, hello: Hello): Nonces | null {
-    const secret = this.#options.secret
-    if (secret === null || hello.nonce === '') return null
-    const nonces = { opener: hello.nonce, acceptor: secret.nonce() }
+    const { secret } = this.#options
+    const nonces = { opener: hello.nonce, acceptor: hello.nonce === '' ? '' : secret.nonce() }
+    if (nonces.acceptor === '') return null
     const reply = helloReplyCodec.encode({
       ...EMPTY_REPLY,
       refuseCode: WireRejectCode.secret,
       remark: 'prove that you know raftSecret',
       nonce: nonces.acceptor,
-      proof: secret.proofOfAcceptor(nonces)
+      proof: secret.proofOfChallenge(nonces)
     })
     socket.write([encodeFrameHead(FrameType.helloReply, reply, 0)])
     return nonces
   }
 
-  /** Returns why the peer's proof does not suffice; null if it does or none is needed. */
-  #checkProof(hello: Hello, nonces: Nonces | null): HandshakeRejection | null {
-    const secret = this.#options.secret
-    if (secret === null) return null
-    if (nonces !== null ? secret.isOpener(hello, nonces) : !secret.isRequired) return null
-    const remark =
-      nonces === null
-        ? 'it has no raftSecret, which this group requires'
-        : 'its raftSecret is not that of this group'
-    return { code: WireRejectCode.secret, remark }
+  /** Returns why the peer may not connect; null if it has proved enough. */
+  #checkAccess(hello: Hello, address: string, isProven: boolean): HandshakeRejection | null {
+    const { secret } = this.#options
+    const code = WireRejectCode.secret
+    if (secret.isRequired && !isProven) {
+      const remark =
+        hello.nonce === ''
+          ? 'it has no raftSecret, which this group requires'
+          : 'its raftSecret is not that of this group'
+      return { code, remark }
+    }
+    const remark = secret.rejection(hello, address, isProven)
+    return remark === null ? null : { code, remark }
   }
 
   #completeHandshake(
@@ -251,13 +254,16 @@ export class Inbound {
     nonces: Nonces | null,
     traffic: Traffic
   ): PeerSession | null {
-    const proofRejection = this.#checkProof(hello, nonces)
+    const { secret } = this.#options
+    const address = socket.remoteAddress
+    const isProven = nonces !== null && secret.isOpener(hello, nonces, address)
+    const proofRejection = this.#checkAccess(hello, address, isProven)
     const rejection = proofRejection ?? this.#options.events.checkHello(hello)
     const reply = helloReplyCodec.encode({
       ...(proofRejection === null ? this.#options.events.hello() : EMPTY_REPLY),
       refuseCode: rejection?.code ?? 0,
       remark: rejection?.remark ?? '',
-      proof: nonces === null ? '' : this.#options.secret!.proofOfAcceptor(nonces)
+      proof: isProven ? secret.proofOfAcceptor(nonces, address) : ''
     })
     socket.write([encodeFrameHead(FrameType.helloReply, reply, 0)])
     if (rejection !== null) {

@@ -93,8 +93,7 @@ export interface PeerStreamOptions {
   readonly platform: Platform
   readonly logger: Logger
   readonly timings: RaftTimings
-  /** null if the group has no secret. */
-  readonly secret: SharedSecret | null
+  readonly secret: SharedSecret
   readonly events: PeerStreamEvents
 }
 
@@ -278,7 +277,7 @@ export class PeerStream {
       timeoutMs: connectTimeoutMs + Math.min(this.#pings.lastRoundTripMs, peerTimeoutMs),
       handshakeTimeoutMs: Math.max(TLS_HANDSHAKE_MS, peerTimeoutMs)
     })
-    const nonce = this.#options.secret?.nonce() ?? ''
+    const nonce = this.#options.secret.nonce()
     const opening: Opening = { kind: 'opening', socket, deadline: null, nonce, challenge: '' }
     this.#state = opening
     const reader = new PeerFrameReader(HANDSHAKE_FRAME_BYTES_MAX, this.#options.platform.blocks)
@@ -325,34 +324,48 @@ export class PeerStream {
   #sendHello({ socket, nonce, challenge }: Opening): void {
     const hello = { ...this.#options.events.hello(), nonce }
     const nonces = { opener: nonce, acceptor: challenge }
-    if (challenge !== '') hello.proof = this.#options.secret!.proofOfOpener(hello, nonces)
+    if (challenge !== '')
+      hello.proof = this.#options.secret.proofOfOpener(hello, nonces, socket.remoteAddress)
     socket.write([encodeFrameHead(FrameType.hello, helloCodec.encode(hello), 0)])
   }
 
   /**
-   * Responds to the peer's challenge if the peer has proved itself. Returns whether the reply was a
-   * challenge.
+   * Responds to the peer's challenge, unless the peer has another `raftSecret`. Returns whether the
+   * reply was a challenge.
    */
   #isChallenge(opening: Opening, reply: HelloReply): boolean {
     const isSecretChallenge = reply.refuseCode === WireRejectCode.secret && reply.nonce !== ''
-    if (!isSecretChallenge || this.#options.secret === null || opening.challenge !== '')
-      return false
-    if (this.#options.secret.isAcceptor(reply, { opener: opening.nonce, acceptor: reply.nonce })) {
-      opening.challenge = reply.nonce
-      this.#sendHello(opening)
-    } else {
+    if (!isSecretChallenge || opening.nonce === '' || opening.challenge !== '') return false
+    if (
+      this.#options.secret.isOtherGroup(reply, { opener: opening.nonce, acceptor: reply.nonce })
+    ) {
       this.#logRejection(`${this.#id} has a different raftSecret than this node`)
       opening.socket.destroy()
+    } else {
+      opening.challenge = reply.nonce
+      this.#sendHello(opening)
     }
     return true
+  }
+
+  /** Returns why a peer that has accepted this node is not accepted in turn; else null. */
+  #accessProblem({ socket, nonce, challenge }: Opening, reply: HelloReply): string | null {
+    const { secret } = this.#options
+    const address = socket.remoteAddress
+    const nonces = { opener: nonce, acceptor: challenge }
+    const isProven = challenge !== '' && secret.isAcceptor(reply, nonces, address)
+    if (secret.isRequired && !isProven)
+      return `${this.#id} has no raftSecret, which this node requires`
+    const reason = secret.rejection(reply, address, isProven)
+    return reason === null ? null : `${this.#id} is rejected: ${reason}`
   }
 
   #onHelloReply(socket: Socket, opening: Opening, reply: HelloReply): void {
     opening.deadline?.cancel()
     this.#helloTimeoutsInARow = 0
-    const { secret } = this.#options
-    if (secret?.isRequired === true && opening.challenge === '' && reply.refuseCode === 0) {
-      this.#logRejection(`${this.#id} has no raftSecret, which this node requires`)
+    const problem = reply.refuseCode === 0 ? this.#accessProblem(opening, reply) : null
+    if (problem !== null) {
+      this.#logRejection(problem)
       socket.destroy()
       return
     }

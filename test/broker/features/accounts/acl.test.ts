@@ -15,6 +15,7 @@ import {
   parseAddressRule
 } from '../../../../src/broker/features/accounts/acl/addresses.ts'
 import { AccessControl } from '../../../../src/broker/features/accounts/acl/index.ts'
+import { isLoopback } from '../../../../src/platform/index.ts'
 import {
   encodeHost,
   HeartbeatData,
@@ -37,10 +38,12 @@ const positionOf = (address: string) => ({
   remoteAddress: `${address}:40000`
 })
 
-function gateOf(accounts: Accounts): AccessGate {
+/** By default every client counts as local, because the accounts have the sample secret keys. */
+function gateOf(accounts: Accounts, isOwn = (_address: string): boolean => true): AccessGate {
   const codes = { unsigned: new Set<number>(), exemptCodes: new Set<number>() }
   const logger = new RecordingLogger()
   return new AccessGate({
+    ownMachine: { has: isOwn },
     accounts,
     rules: brokerRules,
     cluster: 'C',
@@ -49,6 +52,22 @@ function gateOf(accounts: Accounts): AccessGate {
     ...codes
   })
 }
+
+t.test(
+  'neither the secret nor the white list of a sample account admits another machine',
+  async t => {
+    const text =
+      'accounts:\n- {accessKey: rocketmq2, secretKey: 12345678, admin: true, whiteRemoteAddress: 192.168.1.*}'
+    const { account } = parseAclFile(text, yaml)!.accounts[0]!
+    const gate = gateOf({ find: () => account, trusts: () => false, onChange() {} }, isLoopback)
+    const unsigned = request(RequestCode.GET_BROKER_CONFIG, { AccessKey: 'rocketmq2' })
+    t.match(gate.rejection(unsigned, positionOf('192.168.1.7'))?.remark, /Check signature failed/)
+    const signed = request(RequestCode.GET_BROKER_CONFIG)
+    signRequest(signed, { accessKey: 'rocketmq2', secretKey: '12345678' })
+    t.match(gate.rejection(signed, positionOf('192.168.1.7'))?.remark, /published sample password/)
+    t.equal(gate.rejection(signed, positionOf('127.0.0.1')), null)
+  }
+)
 
 t.test('white lists name addresses as in the original', async t => {
   for (const [rule, inside, outside] of [

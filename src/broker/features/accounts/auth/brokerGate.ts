@@ -37,6 +37,7 @@ export function brokerGate(broker: SecurityContext): AccessGate {
     cluster: settings.clusterName,
     words: usesV4Acl ? rejectionTexts4 : rejectionTexts5,
     logger,
+    ownMachine: broker.ownMachine,
     unsigned: usesV4Acl ? new Set() : unsigned,
     exemptCodes: usesV4Acl ? new Set() : exemptCodes,
     used: (origin, decision) => used.add(origin, decision),

@@ -1,15 +1,15 @@
-import { pbkdf2Sync } from 'node:crypto'
 import { PasswordGuesses } from '../../../../access/index.ts'
-import { BoundedMap, getOrInsert } from '../../../../platform/index.ts'
 import {
+  parseHostText,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
   requestOf,
-  response
+  response,
+  SAMPLE_SECRET_KEYS
 } from '../../../../protocol/index.ts'
 import type { Connection } from '../../../../remoting/index.ts'
-import { decrypt, encrypt } from '../../../core/secrets/index.ts'
+import { decrypt, encrypt, keyOfPassword } from '../../../core/secrets/index.ts'
 import type { ExchangeContext } from '../context.ts'
 import type { MetadataRecord } from '../index.ts'
 
@@ -55,15 +55,10 @@ const TIMEOUT_MS = 30_000
 /** Has the length of a key's id. A real id would let anybody test guessed passwords. */
 const KEY_ID = 'metadata-v01'
 const NONCE_BYTES = 12
-const KEY_BYTES = 32
-/** Slows down guessing by whoever registers as a group, and thus gets a request. About 10 ms. */
-const KEY_ITERATIONS = 50_000
 /** Number of 4.x admins whose passwords are tried. */
 const ADMINS_MAX = 4
-/** Derived keys, by cluster and secret. A broker has up to three secrets for each account. */
-const keys = new BoundedMap<string, Buffer>(8 * ADMINS_MAX)
 const NO_SECRET =
-  'no shared secret: give all groups the same access control and innerClientAuthenticationCredentials'
+  'no shared secret: give all groups the same access control and innerClientAuthenticationCredentials, whose password is not a published sample'
 
 /** Encrypts and authenticates the requests between the leaders of a cluster. */
 export class Channel {
@@ -98,7 +93,10 @@ export class Channel {
       address: isListed ? this.#broker.address : null,
       nonce: platform.random.bytes(NONCE_BYTES).toString('hex')
     }
-    const secrets = this.#secrets(request.records !== undefined)
+    const secrets = this.#secrets(
+      request.records !== undefined,
+      parseHostText(address ?? '')?.address ?? ''
+    )
     for (const secret of secrets.sort(
       (a, b) => Number(b === to.secret) - Number(a === to.secret)
     )) {
@@ -129,7 +127,7 @@ export class Channel {
     this.#broker.term.throwIfEnded()
     const check = async (isChecked: boolean): Promise<RemotingCommand> => {
       if (!isChecked) return response(ResponseCode.SYSTEM_BUSY, 'too many wrong secrets')
-      for (const secret of this.#secrets(true)) {
+      for (const secret of this.#secrets(true, connection.remoteHost)) {
         const text = decrypt(this.#keyOf(secret), `to ${config.settings.brokerName}`, String(body))
         if (text === undefined) continue
         this.#guesses.succeeded(KEY_ID, connection)
@@ -147,8 +145,11 @@ export class Channel {
     )
   }
 
-  /** Returns the valid secrets. Without an inner account, other super users take its place. */
-  #secrets(revealsRecords: boolean): string[] {
+  /**
+   * Returns the secrets that are valid for a group at this host. Without an inner account, other
+   * super users take its place.
+   */
+  #secrets(revealsRecords: boolean, host: string): string[] {
     const { gate, config, access } = this.#broker
     if (!gate.knowsUsers) return ['']
     const { innerCredentials: inner, initialUsers } = config.settings
@@ -162,7 +163,9 @@ export class Channel {
       .flatMap(({ secretKey, previous }) => [secretKey, previous?.secretKey])
     const { raftSecret, raftPreviousSecret } = config.values
     const all = [...passwords, this.#configured(revealsRecords), raftSecret, raftPreviousSecret]
-    return [...new Set(all)].flatMap(secret => secret || [])
+    return [...new Set(all)]
+      .flatMap(secret => secret || [])
+      .filter(secret => !SAMPLE_SECRET_KEYS.includes(secret) || this.#broker.ownMachine.has(host))
   }
 
   /**
@@ -184,9 +187,7 @@ export class Channel {
 
   #keyOf(secret: string): Buffer {
     const salt = `ledgermq metadata ${this.#broker.config.settings.clusterName}`
-    return getOrInsert(keys, `${salt}\n${secret}`, () =>
-      pbkdf2Sync(secret, salt, secret === '' ? 1 : KEY_ITERATIONS, KEY_BYTES, 'sha256')
-    )
+    return keyOfPassword(secret, salt)
   }
 
   #encrypt(secret: string, boundTo: string, content: object): Buffer {
