@@ -150,7 +150,7 @@ export function simpleAt(bytes: Buffer, at: number): Simple {
   }
 }
 
-/** Returns the first simple values of a list that `endOf` has checked; empty if there is no list. */
+/** Returns the first simple values of a list that `endOf` has checked; none if it is no list. */
 export function simpleFieldsAt(bytes: Buffer, at: number): Simple[] {
   const fields: Simple[] = []
   const code = bytes[at]

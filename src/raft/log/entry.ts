@@ -166,9 +166,14 @@ export function isHeaderValid(buffer: Buffer, at = 0): boolean {
  */
 export function findHeader(bytes: Buffer, position: number, from = 0): number {
   let at = bytes.indexOf(MAGIC_BYTES, from)
-  while (at !== -1 && !(isHeaderValid(bytes, at) && entryPosition(bytes, at) === position + at))
+  for (
+    ;
+    at !== -1 && at + ENTRY_HEADER_BYTES <= bytes.length;
     at = bytes.indexOf(MAGIC_BYTES, at + 1)
-  return at
+  )
+    // The checksum comes last, because a message's body may consist of nothing but the magic.
+    if (entryPosition(bytes, at) === position + at && isHeaderValid(bytes, at)) return at
+  return -1
 }
 
 /** Whether the body after a valid header at `at` is complete and matches the header's CRC. */

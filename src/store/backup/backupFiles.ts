@@ -53,6 +53,10 @@ export interface Catalog {
 type Row = [first: number, end: number, attempt: number, crc: number | null]
 type EncodedCatalog = Pick<Catalog, 'verifiedUntil'> & { log: Row[]; sorted?: Row[]; state: Row[] }
 
+function isRow(row: Row): boolean {
+  return Number.isSafeInteger(row[0]) && Number.isSafeInteger(row[1])
+}
+
 export function nameOf(...numbers: readonly number[]): string {
   return numbers.map(number => String(number).padStart(DIGITS, '0')).join('-')
 }
@@ -130,6 +134,7 @@ export async function readCatalog(
   if (bytes === null || bytes.length <= 4 || crc32(bytes.subarray(4)) !== bytes.readUInt32BE(0))
     return null
   const found = JSON.parse(bytes.toString('utf8', 4)) as EncodedCatalog
+  if (![found.log, found.sorted ?? [], found.state].every(rows => rows.every(isRow))) return null
   return {
     ...found,
     log: found.log.map(row => logPart(...row)),

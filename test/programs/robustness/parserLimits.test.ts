@@ -1,20 +1,30 @@
 // tier: fast
 /** Inputs on which the fuzzer has seen a parser stall or run out of memory. */
 import process from 'node:process'
-import { deflateRawSync } from 'node:zlib'
+import { crc32, deflateRawSync } from 'node:zlib'
 import t from 'tap'
 import { parseRange } from '../../../src/access/model.ts'
 import { parseAttributeChanges } from '../../../src/broker/admin/requests/attributes.ts'
 import { parseAddressRule } from '../../../src/broker/features/accounts/acl/addresses.ts'
+import { forwardRejection } from '../../../src/broker/features/accounts/steering.ts'
+import { PropertyScan } from '../../../src/broker/produce/validation/propertyScan.ts'
 import { readTraces } from '../../../src/client/trace/traceRecords.ts'
 import { readIds } from '../../../src/mqtt/packets/packetIds.ts'
-import { encodeAddress, parseOrderCounts, parseOtherQueues } from '../../../src/protocol/index.ts'
+import {
+  encodeAddress,
+  encodeBatch,
+  parseOrderCounts,
+  parseOtherQueues
+} from '../../../src/protocol/index.ts'
 import { decodeLz4 } from '../../../src/protocol/messages/lz4.ts'
 import { SendMessageRequest } from '../../../src/proxy/wire/index.ts'
+import { findHeader } from '../../../src/raft/log/entry.ts'
 import { decodeConfiguration } from '../../../src/raft/wire/index.ts'
+import { readCatalog } from '../../../src/store/backup/backupFiles.ts'
 import { readLevelLog } from '../../../src/store/database/levelFormat.ts'
 import { createTables } from '../../../src/store/tables/tables.ts'
 import { IndexReader } from '../../../src/tiered/indexBlocks.ts'
+import { chain } from '../../raft/log/chain.ts'
 
 const MIB = 1024 * 1024
 
@@ -84,3 +94,34 @@ t.test('an LZ4 match repeats the bytes before it, at any distance and length', a
     }
   t.strictSame(wrong, [])
 })
+
+t.test('a header is found after a body that repeats its magic', async t => {
+  const [entry] = chain(1, 5, 4_096)
+  const bytes = Buffer.concat([Buffer.alloc(4_096, 'LDMQ'), entry!.bytes])
+  t.equal(findHeader(bytes, 0), 4_096)
+  t.equal(findHeader(bytes.subarray(0, -1), 0), -1)
+})
+
+t.test('a catalog whose rows have no positions is damaged', async t => {
+  const bytes = Buffer.from('    {"log":[[]],"state":[]}')
+  bytes.writeUInt32BE(crc32(bytes.subarray(4)))
+  t.equal(await readCatalog({ read: async () => bytes }, { index: 1, timeMs: 1 }), null)
+})
+
+t.test(
+  'the permissions of a batch that no group would store are not checked to its end',
+  async t => {
+    const none = Buffer.alloc(0)
+    const rejection = (length: number): unknown => {
+      const body = encodeBatch(
+        Array.from({ length }, () => ({ flag: 0, body: none, properties: none }))
+      )
+      const header = { topic: 'T', properties: none, batch: true }
+      const send = { request: { body, extFields: null }, caller: { connection: {} }, header }
+      const gate = { isOn: true, check: () => null }
+      return forwardRejection(new PropertyScan(), send as never, gate as never)
+    }
+    t.equal(rejection(32_768), null)
+    t.match(rejection(32_769), { remark: 'the batch has more than 32768 messages' })
+  }
+)

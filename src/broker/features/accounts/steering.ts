@@ -12,6 +12,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { Gate } from '../../core/access.ts'
 import { clientOf } from '../../core/caller.ts'
+import { BATCH_MESSAGES_MAX } from '../../produce/send/batch.ts'
 import type { PendingSend, SendStage } from '../../produce/stages.ts'
 import { type PropertyScan, Selector } from '../../produce/validation/propertyScan.ts'
 import { ILLEGAL, type SendRejection } from '../../produce/validation/rejection.ts'
@@ -66,8 +67,13 @@ export function forwardRejection(
   let rejection = check(properties, 0, properties.length)
   if (!batch) return rejection
   try {
-    for (const reader = new BatchReader(body); rejection === null && reader.next(); )
-      rejection = check(body, reader.propertiesStart, reader.propertiesEnd)
+    const reader = new BatchReader(body)
+    // No group stores a longer batch, so its remaining messages are not worth a scan.
+    for (let n = 0; rejection === null && reader.next(); n++)
+      rejection =
+        n < BATCH_MESSAGES_MAX
+          ? check(body, reader.propertiesStart, reader.propertiesEnd)
+          : { code: ILLEGAL.code, remark: `the batch has more than ${n} messages` }
   } catch (error) {
     if (!(error instanceof ProtocolError)) throw error
     return { code: ILLEGAL.code, remark: error.message }

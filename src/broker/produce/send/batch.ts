@@ -39,7 +39,7 @@ const SEARCHED_NAMES_MAX = 4
  * Maximum number of messages in a batch; clients' batches have a few hundred. A body of 4 MiB could
  * contain 190 000 empty ones.
  */
-const BATCH_MESSAGES_MAX = 32_768
+export const BATCH_MESSAGES_MAX = 32_768
 /**
  * Maximum size of a batch in the log, in bytes. The header's properties are repeated in each
  * message, so a small frame could expand to a gigabyte.

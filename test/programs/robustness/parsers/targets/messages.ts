@@ -1,5 +1,6 @@
 /** Messages, their properties and their bodies. */
 import avro from 'avsc'
+import { BATCH_MESSAGES_MAX } from '../../../../../src/broker/produce/send/batch.ts'
 import { PropertyScan } from '../../../../../src/broker/produce/validation/propertyScan.ts'
 import { mqttTopicOf } from '../../../../../src/client/message/mqttTopics.ts'
 import { readMessages } from '../../../../../src/client/message/received.ts'
@@ -30,6 +31,8 @@ import { PROPERTY_WORDS, sampleMessage, sampleProperties } from '../samples.ts'
 
 /** The default of `maxMessageSize`, which also limits a batch. */
 const MESSAGE_BYTES_MAX = 4 * MIB
+/** The most that a broker decompresses. Clients allow 64 MiB, which take longer than a stall. */
+const CONVERTED_BYTES_MAX = 15 * MIB
 const LZ4_FLAG = MessageSysFlag.compressed | (1 << 8)
 /** Magic and descriptor. */
 const LZ4_FRAME_HEAD = Buffer.from('04224d18607073', 'hex')
@@ -110,7 +113,8 @@ export const parsers: readonly Parser[] = [
       return repeated(encodeBatch([{ flag: 0, body, properties: sampleProperties(random) }]), bytes)
     },
     parse(bytes) {
-      for (const batch = new BatchReader(bytes); batch.next(); )
+      const batch = new BatchReader(bytes)
+      for (let n = 0; n <= BATCH_MESSAGES_MAX && batch.next(); n++)
         scan.scan(bytes, batch.propertiesStart, batch.propertiesEnd - batch.propertiesStart)
     },
     handled: [ProtocolError]
@@ -134,7 +138,7 @@ export const parsers: readonly Parser[] = [
     sample: lz4Body,
     parse(bytes) {
       codecOf(bytes, LZ4_FLAG)
-      return unpackBody(bytes, LZ4_FLAG).undecoded === null
+      return unpackBody(bytes, LZ4_FLAG, CONVERTED_BYTES_MAX).undecoded === null
     },
     handled: []
   },
