@@ -2,6 +2,7 @@
  * Declares all suites, and their steps in each schedule, from which `.ci/run` and the workflows take
  * theirs. `commit(2, '--seeds 1..9')` takes two minutes on each commit; steps.ts explains the fields.
  */
+import { TARGET_NAMES as FUZZ_TARGETS } from '../programs/robustness/parsers/targets.ts'
 import { TARGETS, type Target } from '../programs/search/targets.ts'
 import { DISK, OWN_PROCESS, testFiles } from './declarations.ts'
 import { commit, night, release, type Step, type Suite } from './steps.ts'
@@ -268,6 +269,18 @@ const FAULTS: Suite[] = [
     command: program('robustness/fuzz'),
     cores: 2,
     steps: [night(0.5, '--members 1 --seed 46 --seconds 20'), night(5, '--seconds 300')]
+  },
+  {
+    name: 'fuzz-parsers',
+    checks: 'no parser of ours crashes or stalls within 512 MiB: --only TARGET --seconds 600',
+    after: 'parsers, codecs, file formats',
+    command: program('robustness/fuzzParsers'),
+    cores: 'spare',
+    steps: [
+      commit(0.5, '--seed 1 --inputs 1000 --seconds 2'),
+      ...FUZZ_TARGETS.map(target => release(11, `--only ${target} --seconds 600`)),
+      night(10, '--seconds 60')
+    ]
   },
   {
     name: 'bad-clients',
