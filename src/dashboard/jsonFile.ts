@@ -1,5 +1,5 @@
 import type { z } from 'zod'
-import type { Disk } from '../platform/index.ts'
+import { type Disk, readText } from '../platform/index.ts'
 
 /** A JSON file of the console, which is written as a whole. */
 export class JsonFile<T> {
@@ -17,7 +17,7 @@ export class JsonFile<T> {
   async read(): Promise<T | null> {
     if (!(await this.#disk.exists(this.#path))) return null
     try {
-      return this.#shape.parse(JSON.parse(String(await this.#disk.readFile(this.#path))))
+      return this.#shape.parse(JSON.parse(await readText(this.#disk, this.#path)))
     } catch (error) {
       throw new Error(`${this.#path} cannot be read: delete it, and enter its content again`, {
         cause: error

@@ -1,5 +1,5 @@
 import { dirname } from 'node:path'
-import { type Disk, getOrInsert, type MemoryShare, Mutex } from '../platform/index.ts'
+import { type Disk, getOrInsert, type MemoryShare, Mutex, readText } from '../platform/index.ts'
 import { GROUP_RECORDS, parseLenientJson } from '../protocol/index.ts'
 
 /**
@@ -44,7 +44,7 @@ export class KvTable {
   static async open(disk: Disk, path: string): Promise<KvTable> {
     const table = new KvTable(disk, path)
     if (!(await disk.exists(path))) return table
-    const text = (await disk.readFile(path)).toString()
+    const text = await readText(disk, path)
     try {
       if (text.trim() !== '') table.#load(parseLenientJson(text))
     } catch (cause) {

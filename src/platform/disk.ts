@@ -111,5 +111,3 @@ export interface Disk {
    */
   identity(path: string): Promise<string>
 }
-
-export * from './files/text.ts'

@@ -1,4 +1,4 @@
-import { reasonOf } from '../../platform/index.ts'
+import { readText, reasonOf } from '../../platform/index.ts'
 import { loadYaml } from '../../protocol/index.ts'
 import type { CommandIo, ToolCredentials } from './io.ts'
 
@@ -17,8 +17,10 @@ export async function readToolCredentials(
   const path = `${io.env['ROCKETMQ_HOME'] ?? ''}/${FILE}`
   try {
     if (!(await io.platform.disk.exists(path))) return {}
-    const text = (await io.platform.disk.readFile(path)).toString('utf8')
-    const keys = (await loadYaml()).read(text) as Record<string, unknown> | null
+    const text = await readText(io.platform.disk, path)
+    const yaml = await loadYaml()
+    yaml.check(text, ['accessKey', 'secretKey'])
+    const keys = yaml.read(text) as Record<string, unknown> | null
     return keysOf(keys?.['accessKey'], keys?.['secretKey']) ?? {}
   } catch (error) {
     io.stderr(`Requests are not signed: ${path}: ${reasonOf(error)}\n`)

@@ -9,6 +9,7 @@ import {
 } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
+import { readJsonText } from '../cli/input.ts'
 import { required, TARGET } from '../cli/options.ts'
 import { atEach } from '../cli/reach.ts'
 
@@ -52,10 +53,14 @@ export const updateSubGroupList = command({
 })
 
 /** Encodes the file's list for the request. */
-async function listAs(name: string, { platform }: CommandContext, path: string): Promise<Buffer> {
+async function listAs(
+  name: string,
+  { platform, io }: CommandContext,
+  path: string
+): Promise<Buffer> {
   if (!(await platform.disk.exists(path)))
     throw new CommandError(`the file path ${path} does not exists`)
-  const text = (await platform.disk.readFile(path)).toString('utf8').trim()
+  const text = (await readJsonText(io, path)).trim()
   if (!text.startsWith('[')) throw new CommandError(`${path} is not a JSON list`)
   return Buffer.from(`{"${name}":${text}}`)
 }

@@ -61,7 +61,7 @@ type Send = (body: string | Buffer, number: number) => ReturnType<Producer['send
 function sender(
   { platform }: CommandContext,
   producer: Producer,
-  { topic, broker, qid, count, tags: tag, key }: Values<typeof OPTIONS>
+  { topic, broker, qid, count, tags: tag, key, whole }: Values<typeof OPTIONS>
 ): Send {
   const fill = (text: string, number: number): string => {
     if (count === null) return text
@@ -72,6 +72,9 @@ function sender(
     }
     return text.replace(/\{\{(count|time|random)\}\}/g, (_, name: string) => values[name]!())
   }
+  // Latin-1 maps each byte to one character and back, so a line in any encoding keeps its bytes.
+  const fillBytes = (bytes: Buffer, number: number): Buffer =>
+    whole || count === null ? bytes : Buffer.from(fill(bytes.toString('latin1'), number), 'latin1')
   // -1 means the broker group's first queue.
   const queueId = qid ?? -1
   const selectQueue = (queues: readonly MessageQueue[]): MessageQueue => {
@@ -87,7 +90,7 @@ function sender(
     producer.send(
       {
         topic,
-        body: typeof body === 'string' ? fill(body, number) : body,
+        body: typeof body === 'string' ? fill(body, number) : fillBytes(body, number),
         ...(tag === null ? {} : { tag: fill(tag, number) }),
         ...(key === null ? {} : { keys: fill(key, number) })
       },

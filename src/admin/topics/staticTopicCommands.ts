@@ -8,6 +8,7 @@ import {
 } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError, nullOn } from '../cli/errors.ts'
+import { readJsonText } from '../cli/input.ts'
 import { boolean, commaList, integer, oneOf, required, type Values, value } from '../cli/options.ts'
 import { callAnyMember, callLeader } from '../cluster/leaders.ts'
 import { dropExpired } from './expiredSegments.ts'
@@ -256,7 +257,7 @@ async function savePlan(
 }
 
 async function readPlan(context: CommandContext, topic: string, path: string): Promise<Plan> {
-  const saved = TopicRemappingDetailWrapper.decode(await context.platform.disk.readFile(path))
+  const saved = TopicRemappingDetailWrapper.decode(await readJsonText(context.io, path))
   if (saved.topic !== topic)
     throw new CommandError(`${path} has the mapping of "${saved.topic}", not of ${topic}`)
   const configs: Configs = new Map()

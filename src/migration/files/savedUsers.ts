@@ -4,8 +4,8 @@
  */
 import { join } from 'node:path'
 import { userCommands } from '../../broker/index.ts'
-import { type Disk, reasonOf } from '../../platform/index.ts'
-import { AclInfo, UserInfo } from '../../protocol/index.ts'
+import { type Disk, readText, reasonOf } from '../../platform/index.ts'
+import { AclInfo, fileEncodingProblem, UserInfo } from '../../protocol/index.ts'
 import type { PutValue } from '../../store/index.ts'
 import { SourceError } from './sourceLog.ts'
 
@@ -36,13 +36,15 @@ export function usersFile({ users, acls }: Users, timeMs: number): string {
 export async function readSavedUsers(disk: Disk, home: string): Promise<SavedUsers | null> {
   const path = join(home, USERS_FILE)
   if (!(await disk.exists(path))) return null
-  const saved = parse(String(await disk.readFile(path)))
+  const saved = parse(await readText(disk, path))
   if (typeof saved !== 'string') return { path, ...saved }
   throw new SourceError(`${path} is invalid (${saved}): run mqadmin migrate check again`)
 }
 
 /** Returns the reason if the text is invalid. */
 function parse(text: string): Omit<SavedUsers, 'path'> | string {
+  const problem = fileEncodingProblem(text)
+  if (problem !== null) return problem
   try {
     const saved = JSON.parse(text) as { time: string; users: { user: object; acl?: object }[] }
     const commands = saved.users.map(each => {

@@ -1,8 +1,13 @@
 /** The one place where the bytes of a file that a person has written become text. */
+import { getBOMEncoding, legacyHookDecode } from '@exodus/bytes/encoding-lite.js'
 
-/** Decodes UTF-8, and removes its byte order mark. Invalid bytes become U+FFFD. */
+/**
+ * Decodes bytes by the "decode" algorithm of the WHATWG Encoding Standard: as UTF-8, unless a byte
+ * order mark says UTF-16. The mark is removed. Invalid bytes become U+FFFD, so that a parser can
+ * tolerate them in comments and reject them elsewhere (`encodingProblem`).
+ */
 export function decodeText(bytes: Uint8Array): string {
-  return new TextDecoder().decode(bytes)
+  return legacyHookDecode(bytes)
 }
 
 /** Reads a file with `decodeText`. Rejects like `Disk.readFile`. */
@@ -13,7 +18,22 @@ export async function readText(
   return decodeText(await disk.readFile(path))
 }
 
-/** Returns a file's bytes after an edit that reads and adds only ASCII. Other bytes stay. */
+/** Returns whether the bytes begin with a byte order mark of UTF-16. */
+export function isUtf16(bytes: Uint8Array): boolean {
+  return getBOMEncoding(bytes)?.startsWith('utf-16') ?? false
+}
+
+/**
+ * Returns a file's bytes after an edit that reads and adds only ASCII. The file keeps its encoding
+ * and its mark. Comments in an encoding that we cannot decode, such as GBK, keep their bytes.
+ */
 export function editText(bytes: Buffer, edit: (text: string) => string): Buffer {
-  return Buffer.from(edit(bytes.toString('latin1')), 'latin1')
+  const encoding = getBOMEncoding(bytes)
+  if (isUtf16(bytes)) {
+    const edited = Buffer.from(`\uFEFF${edit(decodeText(bytes))}`, 'utf16le')
+    return encoding === 'utf-16be' ? edited.swap16() : edited
+  }
+  // Latin-1 maps each byte to one character, and back.
+  const mark = bytes.subarray(0, encoding === null ? 0 : Buffer.byteLength('\uFEFF'))
+  return Buffer.concat([mark, Buffer.from(edit(bytes.toString('latin1', mark.length)), 'latin1')])
 }

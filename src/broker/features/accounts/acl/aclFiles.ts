@@ -1,10 +1,11 @@
 import { dirname } from 'node:path'
 import type { Account } from '../../../../access/index.ts'
-import { type Disk, type Logger, LogOnce, reasonOf } from '../../../../platform/index.ts'
+import { type Disk, type Logger, LogOnce, readText, reasonOf } from '../../../../platform/index.ts'
 import { compareText, loadYaml, type Yaml } from '../../../../protocol/index.ts'
 import { type AclFile, parseAclFile } from './accounts.ts'
 import type { AddressRule } from './addresses.ts'
 import { AclError } from './error.ts'
+import { parseCheckedAclFile } from './fileCheck.ts'
 
 const FOLDER = 'conf/acl'
 
@@ -172,7 +173,7 @@ export class AclFiles {
     this.#known.set(path, known)
     if (text === known.seen) return false
     known.seen = text
-    const file = parseAclFile(text, this.yaml)
+    const file = parseCheckedAclFile(text, this.yaml)
     if (file === null && known.file !== null) throw new AclError('the file is empty')
     const changed = file !== null && text !== known.text
     known.text = text
@@ -220,7 +221,7 @@ export class AclFiles {
 
   async #read(path: string): Promise<string | null> {
     try {
-      return (await this.#options.disk.readFile(path)).toString('utf8')
+      return await readText(this.#options.disk, path)
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null
       throw error
