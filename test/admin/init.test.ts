@@ -137,7 +137,7 @@ t.test('another run replaces a machine, which inherits the id and the edits', as
   edit('prod/10.0.0.13/conf/environment', ':9876', ':9876;10.0.0.99:9876')
   const { text } = await init('-m 10.0.0.12,10.0.0.13,10.0.0.14')
   t.match(text, 'mqadmin raftUpdateMember -b 10.0.0.12:10911 -i n0 -a 10.0.0.14:40911')
-  t.match(text, /10.0.0.13\/conf\/environment keeps.*NAMESRV_ADDR=10.0.0.14:9876;10.0.0.12:9876/)
+  t.match(text, /10.0.0.13\/conf\/environment keeps.*NAMESRV_ADDR=10.0.0.14:9876,10.0.0.12:9876/)
   t.match(read('prod/10.0.0.13/conf/environment'), '10.0.0.99')
   t.match(read('prod/10.0.0.14/conf/broker.conf'), /n0-10.0.0.14:.*dLegerSelfId=n0.*=LOG/s)
   t.match(read('prod/10.0.0.12/conf/broker.conf'), /n0-10.0.0.14:.*dLegerSelfId=n1.*=LOG/s)

@@ -5,6 +5,7 @@ import { CommandError, UsageError } from '../cli/errors.ts'
 import { commaList, flag, required, value } from '../cli/options.ts'
 import { type InitResult, initCluster, TRUSTED } from './initCluster.ts'
 import { addressesOf, addressOf, type Layout, type Machine, portOf } from './layout.ts'
+import { checkWritable } from './quoting.ts'
 
 const nameServersOf = (layout: Layout): string => addressesOf(layout, 'namesrv', 'nameServer')
 
@@ -48,7 +49,8 @@ export const init = command({
     let isOwnContext = true
     const { brokerName: group, with: gateways, renew: renews, remove: removes } = options
     const request = { ...options, group, gateways, company, renews, removes }
-    const result = await initCluster(context.platform, request, async (_, before) => {
+    const result = await initCluster(context.platform, request, async (layout, before) => {
+      checkWritable(layout, resolve(directory))
       // It may have the only copy of a running cluster's password.
       if (known !== null && before === null)
         throw new CommandError(

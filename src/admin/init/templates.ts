@@ -2,6 +2,7 @@
  * The text files of `mqadmin init`. A file has the same number of lines for every layout of one
  * cluster, so that a later run can tell which lines have changed.
  */
+
 import {
   addressesOf,
   addressOf,
@@ -11,6 +12,7 @@ import {
   type PortName,
   portOf
 } from './layout.ts'
+import { environmentValue, isSameUnquoted, propertyValue } from './quoting.ts'
 
 export const DEFAULT_CLUSTER = 'DefaultCluster'
 const KEYS = '# All keys: docs/reference/settings.md'
@@ -22,28 +24,31 @@ export function machineFiles(
   folder: string
 ): Map<string, string> {
   const { clusterName, passwords, inPlace } = layout
-  const conf = inPlace ? `${folder}/conf` : '/etc/ledgermq'
+  const conf = inPlace ? `${propertyValue(folder)}/conf` : '/etc/ledgermq'
   const peers = machinesOf(layout)
     .filter(({ group }) => group === machine.group)
     .map(peer => `${peer.id}-${addressOf(peer, 'member')}`)
   const inner = JSON.stringify({ accessKey: 'inner', secretKey: passwords.inner })
-  const accounts = `initAuthenticationUser=${JSON.stringify({ username: 'admin', password: passwords.admin })}
-innerClientAuthenticationCredentials=${inner}`
+  const admin = JSON.stringify({ username: 'admin', password: passwords.admin })
+  const accounts = `initAuthenticationUser=${propertyValue(admin)}
+innerClientAuthenticationCredentials=${propertyValue(inner)}`
   const gateway = `${KEYS}
 # The gateway's own account. Its clients log in with theirs.
 accessKey=inner
-secretKey=${passwords.inner}`
+secretKey=${propertyValue(passwords.inner)}`
   // A default port is left as a comment.
   const port = (name: PortName, key: string = name): string =>
     `${machine.portOffset === 0 ? '#' : ''}${key}=${portOf(machine, name)}`
   const home = `
 # The install script's services set these two.
-HOME=${folder}
-ROCKETMQ_HOME=${folder}`
+HOME=${environmentValue(folder)}
+ROCKETMQ_HOME=${environmentValue(folder)}`
+  // A shell would end the assignment at a semicolon. Our programs accept commas too.
+  const nameServers = addressesOf(layout, 'namesrv', 'nameServer').replaceAll(';', ',')
 
   const common = {
     'conf/environment': `# Applies to all LedgerMQ services of this machine.
-NAMESRV_ADDR=${addressesOf(layout, 'namesrv', 'nameServer')}${inPlace ? home : ''}`,
+NAMESRV_ADDR=${environmentValue(nameServers)}${inPlace ? home : ''}`,
     'conf/tls.conf': `# With this file, all servers of this machine require TLS: docs/reference/configuration.md#tls
 tls.server.keyPath=${conf}/server.key
 tls.server.certPath=${conf}/server.pem
@@ -57,7 +62,7 @@ ${clusterName === DEFAULT_CLUSTER ? '#' : ''}brokerClusterName=${clusterName}
 brokerName=${machine.group}
 ${port('broker', 'listenPort')}
 # Tools that read this file, such as mqadmin restore, may have another home directory.
-storePathRootDir=${inPlace ? folder : '/var/lib/ledgermq'}/store
+storePathRootDir=${inPlace ? propertyValue(folder) : '/var/lib/ledgermq'}/store
 
 # The Raft group. Clients connect to the same hosts, unless you set brokerIP1.
 enableDLegerCommitLog=true
@@ -93,9 +98,9 @@ ${port('console', 'server.port')}
 rocketmq.config.loginRequired=true
 # The console's own account at the brokers.
 rocketmq.config.accessKey=inner
-rocketmq.config.secretKey=${passwords.inner}`,
+rocketmq.config.secretKey=${propertyValue(passwords.inner)}`,
       'rocketmq-console/data/users.properties': `# Logins of the console: name=password, with ",1" for an administrator.
-admin=${passwords.console},1`
+admin=${propertyValue(passwords.console)},1`
     },
     proxy: {
       'conf/rmq-proxy.json': JSON.stringify(
@@ -146,7 +151,7 @@ export function updatedText(
   const missed: string[] = []
   for (const [index, line] of after.split('\n').entries()) {
     if (line === old[index] || lines.includes(line)) continue
-    const at = lines.indexOf(old[index]!)
+    const at = lines.findIndex(each => isSameUnquoted(each, old[index] ?? line))
     if (at < 0) missed.push(line)
     else lines[at] = line
   }

@@ -21,14 +21,15 @@ export function parsePropertiesFile(text: string): PropertiesFile {
 }
 
 /** Escapes a value, and also a leading quote, which `readSettings` would remove. */
-function escaped(value: string): string {
+export function escapePropertyValue(value: string): string {
   return escapeValue(value, true).replace(/^["']/, '\\$&')
 }
 
 /** Formats a file: one entry a line, escaped, everything beyond ASCII as \uXXXX. */
 export function writePropertiesFile(entries: Iterable<readonly [string, string]>): string {
   let text = ''
-  for (const [key, value] of entries) text += `${escapeKey(key, true)}=${escaped(value)}\n`
+  for (const [key, value] of entries)
+    text += `${escapeKey(key, true)}=${escapePropertyValue(value)}\n`
   return text
 }
 
@@ -50,12 +51,12 @@ export function changePropertiesFile(
     const entry = last.get(key)
     const name = escapeKey(key, true)
     if (entry === undefined) {
-      added += `${name}=${escaped(value)}${newline}`
-    } else if (entry.escapedValue !== escaped(value)) {
+      added += `${name}=${escapePropertyValue(value)}${newline}`
+    } else if (entry.escapedValue !== escapePropertyValue(value)) {
       const start = entry.startingLineNumber - 1
       const separator =
         entry.separatorLeading + (entry.separatorChar ?? '') + entry.separatorTrailing
-      const line = `${entry.leadingWhitespace}${name}${separator || '='}${escaped(value)}`
+      const line = `${entry.leadingWhitespace}${name}${separator || '='}${escapePropertyValue(value)}`
       found.push({ start, end: entry.endingLineNumber, line })
     }
   }
