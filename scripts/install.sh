@@ -61,10 +61,25 @@ previous="$conf/.installed"
 folder="${1:-}"
 fail() { echo "$1 Nothing was installed." >&2 && exit 1; }
 # member FILE: prints the group and the id of a broker's file.
-member() { sed -n -e 's/^ *dLegerGroup *= *//p' -e 's/^ *dLegerSelfId *= *//p' "$1" | sort | tr '\n' ' '; }
+member() {
+  LC_ALL=C sed -n -E 's/^[^#!A-Za-z]*dLeger(Group|SelfId)[[:blank:]]*[=:][[:blank:]]*//p' "$1" |
+    LC_ALL=C sed -E 's/[[:space:]]+(#.*)?$//' | tr -d "\"'" | sort | tr '\n' ' '
+}
+# keys FILE...: prints each key of these key files once, without spaces and byte order marks.
+keys() {
+  for each in "$@"; do [ ! -f "$each" ] || { cat "$each" && echo; }; done |
+    LC_ALL=C tr -cd '\n!-~' | sed '/^#/d; /^$/d' | sort -u
+}
 if [ $# = 1 ]; then
   for file in broker.conf environment tls.conf secrets.key; do
     [ -f "$folder/conf/$file" ] || fail "$folder has no conf/$file: name this machine's folder from mqadmin init."
+  done
+  # This script compares and merges lines, which it cannot do in UTF-16. systemd cannot read that either.
+  for file in "$folder"/conf/*.conf "$folder"/conf/*.properties "$folder/conf/environment"; do
+    for copy in "$file" "$conf/${file##*/}"; do
+      [ ! -f "$copy" ] || [ "$(LC_ALL=C tr -cd '\000' <"$copy" | wc -c)" -eq 0 ] ||
+        fail "$copy is in UTF-16: save it as UTF-8."
+    done
   done
   ! grep -q '^ROCKETMQ_HOME=' "$folder/conf/environment" || fail "$folder was written with --inPlace."
   # A member's store is unusable under another name, or without its key.
@@ -72,7 +87,7 @@ if [ $# = 1 ]; then
     anew="To start over, run install.sh --remove, and move /etc/ledgermq and /var/lib/ledgermq away."
     [ "$(member "$conf/broker.conf")" = "$(member "$folder/conf/broker.conf")" ] ||
       fail "This machine is $(member "$conf/broker.conf")and $folder is another one's folder. $anew"
-    grep -qsxFf "$folder/conf/secrets.key" "$conf/secrets.key" "$previous/secrets.key" ||
+    [ -n "$({ keys "$folder/conf/secrets.key" && keys "$conf/secrets.key" "$previous/secrets.key"; } | sort | uniq -d)" ] ||
       fail "This machine is a member of a cluster with other secrets than those of $folder. $anew"
   fi
 fi

@@ -5,7 +5,7 @@ import { html } from 'hono/html'
 import { HTTPException } from 'hono/http-exception'
 import { languageDetector } from 'hono/language'
 import { ITSELF } from '../client/parts.ts'
-import { isLoopback, KeyedMutex, type Logger } from '../platform/index.ts'
+import { isLoopback, KeyedMutex, type Logger, decodeText } from '../platform/index.ts'
 import { requireViewer, serveLogin } from './access/login.ts'
 import { apiPathOf, DEAD_LETTER_FILE } from './access/rules.ts'
 import type { Env, Viewers } from './access/viewers.ts'
@@ -163,7 +163,9 @@ function serveActions(app: Hono<Env>, responder: Responder, runner: Runner): voi
       const sent = new Map<string, string>()
       for (const [name, value] of form) {
         const parts = [value].flat()
-        const texts = parts.map(part => (part instanceof File ? part.text() : String(part)))
+        const texts = parts.map(async part =>
+          part instanceof File ? decodeText(new Uint8Array(await part.arrayBuffer())) : String(part)
+        )
         sent.set(name, (await Promise.all(texts)).join(parts[0] instanceof File ? '\n' : ','))
       }
       return responder.send(context, await pagesFor(context).submit(sent, context.get('viewer')))

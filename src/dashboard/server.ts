@@ -60,7 +60,7 @@ export async function openDashboard(options: DashboardOptions): Promise<Listener
       'A header with the user needs server.address=127.0.0.1, because others could send it too, and loginRequired=true, because the accounts have the roles.'
     )
   const accounts = options.hasLogin
-    ? new ConsoleAccounts(clock, disk, `${directory}/users.properties`)
+    ? new ConsoleAccounts(clock, disk, `${directory}/users.properties`, logger)
     : null
   await accounts?.check()
   const basePath = basePathOf(options.basePath)

@@ -54,11 +54,13 @@ await main(async () => {
     logger,
     environment.unlimitedAddresses
   )
-  const { values, given, listedNameServers, directory } = await readConsoleSettings(
+  const { values, given, listedNameServers, directory, unknown } = await readConsoleSettings(
     platform.disk,
     options.configFile,
     environment.userHome
   )
+  if (unknown.length > 0)
+    logger.warn('LMQ7051: Console settings have no effect', { keys: unknown.join(' ') })
   const single =
     options.namesrvAddr ??
     given('rocketmq.config.namesrvAddr') ??

@@ -2,6 +2,7 @@
 import { writeFileSync } from 'node:fs'
 import { Readable } from 'node:stream'
 import t from 'tap'
+import { currentCluster } from '../../src/admin/cli/contexts.ts'
 import { readToolCredentials } from '../../src/admin/cli/credentials.ts'
 import { readJsonText, readLines, readSecret } from '../../src/admin/cli/input.ts'
 import type { CommandIo } from '../../src/admin/index.ts'
@@ -65,6 +66,20 @@ t.test('a JSON file gives the same text however it is saved', async t => {
     t.strictSame(await read(save(text)), JSON.parse(text), way)
   await t.rejects(read(withGbk(text.replace('甲', '§'))), { message: /line 2: .*not UTF-8/ })
   await t.rejects(read(text.replace(':', '：')), { message: /line 2: .*full-width/ })
+})
+
+t.test('a file of contexts keeps its account and TLS, or is rejected', async t => {
+  const read = reader(() => currentCluster(io, file))
+  const prod = { nameServers: 'a:1', accessKey: 'operator', tls: { trustCertPath: '/证书' } }
+  const text = JSON.stringify({ selected: 'prod', clusters: { prod } }, null, 2)
+  for (const [way, save] of Object.entries(SAVED)) t.hasStrict(await read(save(text)), prod, way)
+  for (const [from, to, message] of [
+    ['"tls"', '"TLS"', /context prod: TLS is not a key: write tls/],
+    ['trustCertPath', 'trustedCertPath', /write trustCertPath/],
+    ['accessKey', 'access_key', /write accessKey/],
+    ['证书', '§', /line 8: .*not UTF-8/]
+  ] as const)
+    await t.rejects(read(withGbk(text.replace(from, to))), { message }, to)
 })
 
 t.test('the lines of a file of bodies keep their bytes', async t => {

@@ -4,7 +4,7 @@ import { hash } from 'bcryptjs'
 import t from 'tap'
 import { ConsoleAccounts } from '../../src/dashboard/access/accounts.ts'
 import { ACTIONS } from '../../src/dashboard/pages.ts'
-import { type Clock, createRealPlatform } from '../../src/platform/index.ts'
+import { type Clock, createRealPlatform, silentLogger } from '../../src/platform/index.ts'
 import { startCluster } from '../client/cluster.ts'
 import { type Console, openConsole } from './console.ts'
 
@@ -102,7 +102,8 @@ t.test('accounts and changes', async t => {
     const accounts = new ConsoleAccounts(
       stoppedClock,
       platform.disk,
-      `${t.testdir({ users: USERS })}/users`
+      `${t.testdir({ users: USERS })}/users`,
+      silentLogger
     )
     const guess = (address: string): Promise<unknown> => accounts.login('admin', 'guess', address)
     const guessed = Array.from({ length: 17 }, () => guess('203.0.113.9'))

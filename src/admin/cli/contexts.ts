@@ -13,8 +13,9 @@ import {
 } from '../../platform/index.ts'
 import { table } from '../text/format.ts'
 import { command } from './command.ts'
+import { contextProblem } from './contextKeys.ts'
 import { CommandError } from './errors.ts'
-import { readSecret } from './input.ts'
+import { readJsonText, readSecret } from './input.ts'
 import type { CommandIo, ToolCredentials } from './io.ts'
 import { argument, boolean, flag, NAME_SERVERS, value } from './options.ts'
 
@@ -59,8 +60,17 @@ function pathOf({ env }: CommandIo): string {
 async function readContexts(io: CommandIo, path = pathOf(io)): Promise<Contexts> {
   const { disk } = io.platform
   if (!(await disk.exists(path))) return { selected: '', clusters: {} }
+  const contexts = parseContexts(await readJsonText(io, path), path)
+  for (const [name, cluster] of Object.entries(contexts.clusters)) {
+    const problem = contextProblem({ ...cluster })
+    if (problem !== null) throw new CommandError(`${path}: context ${name}: ${problem}`)
+  }
+  return contexts
+}
+
+function parseContexts(text: string, path: string): Contexts {
   try {
-    const { selected, clusters } = JSON.parse(String(await disk.readFile(path))) as Contexts
+    const { selected, clusters } = JSON.parse(text) as Contexts
     return { selected, clusters: Object.fromEntries(Object.entries(clusters)) }
   } catch (error) {
     throw new CommandError(`${path} cannot be read: repair or remove it`, { cause: error })

@@ -248,6 +248,16 @@ export const platformCodes: LogCodes = {
       "A name server's file has only one of the two accounts. Brokers that sign with the other cannot register, and operators cannot delete topics.",
     remedy: "Copy the missing line from a broker's file, unless all of them use the one account."
   },
+  LMQ7050: {
+    level: 'warn',
+    summary: "The console's `users.properties` has invalid lines, whose users cannot log in.",
+    remedy: 'Correct the lines in `reason`. Until then, the console would not start again.'
+  },
+  LMQ7051: {
+    level: 'warn',
+    summary: "The console's configuration contains unknown keys, which are ignored.",
+    remedy: "Check their spelling. Keys of RocketMQ's dashboard that have no use here can stay."
+  },
   LMQ7060: {
     level: 'warn',
     summary: 'A rejection is not sent, because the client would misread it.',

@@ -1,8 +1,18 @@
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { compare } from 'bcryptjs'
 import { TtlCache } from '../../client/parts.ts'
-import { type Clock, type Disk, KeyedMutex, Mutex, networkOf, pause } from '../../platform/index.ts'
-import { parsePropertiesFile } from '../../protocol/index.ts'
+import {
+  type Clock,
+  type Disk,
+  KeyedMutex,
+  Mutex,
+  networkOf,
+  pause,
+  type Logger,
+  LogOnce,
+  readText
+} from '../../platform/index.ts'
+import { ConfigError, inFile, passwordKey, scanSettings } from '../../protocol/index.ts'
 import { BusyError } from '../errors.ts'
 
 /** An `admin` may change everything, a `reader` nothing. */
@@ -24,6 +34,10 @@ const LOGINS_MAX = 16
 /** A hash with no known password, so that an unknown name takes as long as a wrong password. */
 const DUMMY_HASH = '$2b$10$abcdefghijklmnopqrstuuRjVlDbHeWmSUJWtiUPF7rWJ2Pq5eHdC'
 const NO_PASSWORD = '*'
+/** Each key of the file is a user's name. */
+const PASSWORD = passwordKey('now', 'The password, with ",1" for an administrator.')
+/** A role or quotes that would silently become a part of the password. */
+const UNCLEAR_PASSWORD = /(，\s*|,\s+|\s,)[01]$|^(["']).*\2,[01]$/
 const IS_HASH = /^\$2[aby]\$/
 
 /**
@@ -33,6 +47,7 @@ const IS_HASH = /^\$2[aby]\$/
  */
 export class ConsoleAccounts {
   readonly #clock: Clock
+  readonly #disk: Disk
   readonly #path: string
   readonly #file: TtlCache<ReadonlyMap<string, Account>>
   /** Serializes logins per network, so that guessing from one does not block the others. */
@@ -40,23 +55,37 @@ export class ConsoleAccounts {
   /** Serializes hash checks, each of which uses the CPU for about 50 ms. */
   readonly #checks = new Mutex()
 
-  constructor(clock: Clock, disk: Disk, path: string) {
+  constructor(clock: Clock, disk: Disk, path: string, logger: Logger) {
     this.#clock = clock
+    this.#disk = disk
     this.#path = path
-    this.#file = new TtlCache(clock, FILE_TTL_MS, async () =>
-      readAccounts(String(await disk.readFile(path)))
-    )
+    const logged = new LogOnce()
+    this.#file = new TtlCache(clock, FILE_TTL_MS, async () => {
+      // A mistake in one line of a running console must not lock the other users out.
+      const { accounts, problems } = await this.#read()
+      const reason = problems.join('; ')
+      if (logged.hasChanged(reason, path) && reason !== '')
+        logger.warn('LMQ7050: Invalid lines of the users file are ignored', { path, reason })
+      return accounts
+    })
   }
 
-  /** Rejects with a user-facing error if there is no account to log in with. */
+  /** Rejects with a user-facing error if a line is invalid, or there is no account. */
   async check(): Promise<void> {
     const example = 'a line such as "admin=<password>,1"'
-    const accounts = await this.#file.get('').catch((error: unknown) => {
+    const { accounts, problems } = await this.#read().catch((error: unknown) => {
+      if (error instanceof ConfigError) throw error
       throw new Error(`Accounts are read from ${this.#path}: create it with ${example}`, {
         cause: error
       })
     })
+    if (problems.length > 0) throw new ConfigError(problems.map(each => `${this.#path}: ${each}`))
     if (accounts.size === 0) throw new Error(`${this.#path} has no account: add ${example}`)
+  }
+
+  async #read(): Promise<UsersFile> {
+    const text = await readText(this.#disk, this.#path)
+    return inFile(this.#path, () => parseUsersFile(text))
   }
 
   /** Returns an account by name. Rejects if the file cannot be read. */
@@ -91,12 +120,27 @@ function verifyPassword(password: string, secret: string): Promise<boolean> {
   return Promise.resolve(timingSafeEqual(input!, expected!))
 }
 
-function readAccounts(text: string): ReadonlyMap<string, Account> {
+export interface UsersFile {
+  readonly accounts: ReadonlyMap<string, Account>
+  /** A sentence for each invalid line. */
+  readonly problems: readonly string[]
+}
+
+/** @throws ConfigError if the whole file is in an encoding that cannot be read. */
+export function parseUsersFile(text: string): UsersFile {
+  const { entries, problems } = scanSettings(text, {}, () => PASSWORD)
   const accounts = new Map<string, Account>()
-  for (const [name, value] of parsePropertiesFile(text).entries) {
-    const [, secret = '', kind] = /^(.*?)(?:,([01]))?$/s.exec(value.trim()) ?? []
+  const unclear: string[] = []
+  for (const [written, value] of entries) {
+    const name = written.trim()
+    const [, secret = '', kind] = /^(.*?)(?:,([01]))?$/s.exec(value) ?? []
+    if (UNCLEAR_PASSWORD.test(value))
+      unclear.push(
+        `${name}: write password,1 or password,0 with an ASCII comma, and without spaces or quotes. If these belong to the password, use its bcrypt hash`
+      )
     // Skips lines whose password has not been filled in.
-    if (secret !== '') accounts.set(name, { name, secret, role: kind === '1' ? 'admin' : 'reader' })
+    else if (secret !== '')
+      accounts.set(name, { name, secret, role: kind === '1' ? 'admin' : 'reader' })
   }
-  return accounts
+  return { accounts, problems: [...problems, ...unclear] }
 }

@@ -1,6 +1,11 @@
 import { z } from 'zod'
 import { authCommands, listCommands } from '../../admin/index.ts'
-import { SubscriptionGroupConfig, TopicConfig } from '../../protocol/index.ts'
+import {
+  SubscriptionGroupConfig,
+  TopicConfig,
+  fileEncodingProblem,
+  jsonSyntaxProblem
+} from '../../protocol/index.ts'
 import {
   action,
   type CommandLine,
@@ -37,6 +42,10 @@ export const importFile = action({
       z
         .string()
         .max(FILE_MAX)
+        .superRefine((text, context) => {
+          const message = fileEncodingProblem(text) ?? jsonSyntaxProblem(text)
+          if (message !== null) context.addIssue({ code: 'custom', message })
+        })
         .refine(text => contentIn(text) !== null, 'is not an export of this console or of mqadmin'),
       'File'
     ).meta({ input: 'file' })

@@ -122,6 +122,9 @@ function continuationProblem({ rawLines }: PropertyNode, specOf: SpecOfName): st
 
 function valueProblem(line: PropertyNode, value: WrittenValue, spec: KeySpec): string | null {
   if (spec.effect === 'none') return null
+  // Where keys are free names, one with a full-width separator includes its secret value.
+  const keyProblem = characterProblem(line.key)
+  if (keyProblem !== null) return keyProblem
   const problem =
     separatorProblem(line) ??
     (spec.holds === 'secret' ? secretProblem(value) : plainProblem(value, spec)) ??
