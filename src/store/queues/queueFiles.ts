@@ -132,12 +132,15 @@ export class QueueFiles {
    */
   async syncAll(throttle?: (concurrency: number) => Promise<void>): Promise<void> {
     const directories = new Set<string>()
+    const created: string[] = []
     const syncFile = async (path: string): Promise<void> => {
       await throttle?.(SYNCS_AT_ONCE)
       const found = await this.#syncFile(path)
-      this.#unsynced.delete(path)
-      if (!found || this.#dirSynced.has(path)) return
-      this.#dirSynced.add(path)
+      if (!found || this.#dirSynced.has(path)) {
+        this.#unsynced.delete(path)
+        return
+      }
+      created.push(path)
       const queue = dirname(path)
       const topic = dirname(queue)
       directories.add(queue).add(topic).add(dirname(topic))
@@ -148,6 +151,11 @@ export class QueueFiles {
       await this.#disk.syncDirectory(path)
     }
     await forEachConcurrently(directories, syncDirectory, SYNCS_AT_ONCE)
+    // Only now: after a failure, the retry must sync their directories again.
+    for (const path of created) {
+      this.#unsynced.delete(path)
+      this.#dirSynced.add(path)
+    }
   }
 
   /** Returns false if an earlier process removed the file with its topic. */
