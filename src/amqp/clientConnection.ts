@@ -92,6 +92,7 @@ export class ClientConnection {
       transact: (brokerName, together) => context.transact(socket, brokerName, together),
       groupOf: feed => context.groupOf(feed)
     })
+    socket.on('alive', () => connection.heartbeat_in?.refresh())
     connection.on('session_open', ({ session }: Context) => this.#sessionOpened(session))
     connection.on('receiver_open', ({ receiver }: Context) =>
       this.#respondAttach(receiver, this.#attachProducer(receiver))

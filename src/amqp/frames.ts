@@ -1,10 +1,12 @@
 import { EventEmitter } from 'node:events'
 import type { ClientQuota, Engine, PauseCause } from '../gateway/index.ts'
-import type { Clock, ReceiveBuffer, Socket } from '../platform/index.ts'
+import type { Clock, ReceiveBuffer, Socket, Timer } from '../platform/index.ts'
 
 const RECEIVE_BUFFER_BYTES = 64 * 1024
 /** Largest frame that clients may send, as announced in `open`. */
 export const FRAME_BYTES_MAX = 1024 * 1024
+/** Period of the event `alive`, which restarts the idle timeout, while reading is paused, ms. */
+const PAUSED_ALIVE_MS = 20_000
 const FRAME_BYTES_MIN = 8
 /** First bytes of a protocol header, which is not a frame. */
 const AMQP = Buffer.from('AMQP')
@@ -63,6 +65,8 @@ export class FrameSocket extends EventEmitter implements ReceiveBuffer {
   #protocol: 'unknown' | 'amqp' | 'foreign' = 'unknown'
   #ignoresInput: boolean = false
   #pauseCauses = 0
+  /** Runs while it is paused. */
+  #excusing: Timer | null = null
 
   constructor(socket: Socket, clock: Clock, memory: Pick<Engine, 'inputs' | 'outputs'>) {
     super()
@@ -73,6 +77,7 @@ export class FrameSocket extends EventEmitter implements ReceiveBuffer {
     socket.onDrain(() => this.#written(0))
     socket.onClose(error => {
       this.#isClosed = true
+      this.#excusing?.cancel()
       this.#parts = []
       memory.inputs.set(this, 0)
       memory.outputs.closed(this)
@@ -136,13 +141,18 @@ export class FrameSocket extends EventEmitter implements ReceiveBuffer {
   }
 
   pause(cause: PauseCause): void {
+    // The client's heartbeats cannot arrive meanwhile.
+    if (!this.isPaused && !this.#isClosed)
+      this.#excusing = this.#clock.every(PAUSED_ALIVE_MS, () => this.emit('alive'))
     this.#pauseCauses |= cause
     this.socket.pause()
   }
 
   resume(cause: PauseCause): void {
     this.#pauseCauses &= ~cause
-    if (!this.isPaused) this.socket.resume()
+    if (this.isPaused) return
+    this.#excusing?.cancel()
+    this.socket.resume()
   }
 
   onReadable(): void {
@@ -156,6 +166,8 @@ export class FrameSocket extends EventEmitter implements ReceiveBuffer {
   received(bytes: number): void {
     if (this.#isClosed || this.#ignoresInput || this.#protocol === 'foreign') return
     this.#parse(bytes)
+    // `rhea` sees only whole frames, and on a slow link one may take longer than the idle timeout.
+    if (this.#partBytes > 0) this.emit('alive')
     if (!this.#isClosed) this.#memory.inputs.set(this, this.#partBytes + this.incompleteBytes)
   }
 

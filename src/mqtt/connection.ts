@@ -95,7 +95,7 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
   #bufferedBytes = 0
   /** Bytes of `writeShared` since the last drain. */
   #sharedBytes = 0
-  /** Monotonic time of the last packet, ms. */
+  /** Monotonic time of the last packet, or part of one, ms. */
   #lastPacketMs: number
   #idleTimeoutMs: number = CONNECT_WITHIN_MS
 
@@ -182,7 +182,11 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
 
   #countInput(): void {
     if (this.#isClosed) return
-    this.#parts.inputs.set(this, (this.partial?.bufferedBytes ?? 0) + this.#incompleteBytes)
+    const bytes = (this.partial?.bufferedBytes ?? 0) + this.#incompleteBytes
+    this.#parts.inputs.set(this, bytes)
+    // A client cannot ping within a packet, and a large one may take longer than its keep alive.
+    // The CONNECT, which sets the version, has a fixed time.
+    if (bytes > 0 && this.version !== null) this.#lastPacketMs = this.#parts.clock.monotonicMs()
   }
 
   packet(packet: Packet): void {

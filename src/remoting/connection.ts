@@ -335,6 +335,7 @@ export class SocketConnection implements OwnedConnection {
       const stall = this.outputStall
       const unsent = this.#socketBytes
       stall.observe(unsent > 0 ? (this.#socket.sentBytes ?? this.#submittedBytes - unsent) : null)
+      if (stall.hasAdvanced) this.invocations.sendingTick = wheel.now
       if (stall.stalledMs >= limits.outputStallMs)
         this.drop(`read none of ${this.bufferedBytes} pending bytes for ${limits.outputStallMs} ms`)
       else if (stall.isStalled && this.#reserved?.isContended)

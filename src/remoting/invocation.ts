@@ -40,8 +40,10 @@ export class Invocations {
   readonly #waiting = new Map<number, Invocation>()
   /** When the connection last received bytes. */
   receivedTick = -1
+  /** When the peer was last seen to take a part of a backlog, such as a large request. */
+  sendingTick = -1
 
-  /** `onSilence` is called after a timeout during which nothing has arrived. */
+  /** `onSilence` is called after a timeout during which the connection made no progress. */
   constructor(wheel: DeadlineWheel, remoteAddress: string, onSilence: (silentMs: number) => void) {
     this.#onSilence = onSilence
     this.#wheel = wheel
@@ -79,10 +81,11 @@ export class Invocations {
 
   expired(invocation: Invocation): void {
     const { timeout, sinceTick } = invocation
-    let isSilent = this.receivedTick <= sinceTick
+    const progressTick = Math.max(this.receivedTick, this.sendingTick)
+    let isSilent = progressTick <= sinceTick
     let waitedMs = typeof timeout === 'number' ? timeout : timeout.idleMs
     if (typeof timeout !== 'number' && !isSilent) {
-      const leftMs = timeout.idleMs - (this.#wheel.now - this.receivedTick) * TICK_MS
+      const leftMs = timeout.idleMs - (this.#wheel.now - progressTick) * TICK_MS
       isSilent = leftMs <= 0
       if (!isSilent) waitedMs = (this.#wheel.now - sinceTick) * TICK_MS
       if (!isSilent && waitedMs < timeout.totalMs) {

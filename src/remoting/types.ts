@@ -167,11 +167,11 @@ export type ConnectionListener = (connection: Connection) => void
 export type CloseListener = (connection: Connection, reason: string) => void
 
 /**
- * A timeout that restarts whenever the connection receives bytes, for requests whose responses may
- * queue behind large ones on a slow link.
+ * A timeout that restarts whenever the connection receives bytes or sends a part of its backlog, for
+ * requests that are large, or may queue behind large ones on a slow link.
  */
 export interface IdleTimeout {
-  /** Time without any received byte, ms. */
+  /** Time without progress, ms. */
   readonly idleMs: number
   /** Limit of the whole wait, ms. Accurate to `idleMs`. */
   readonly totalMs: number

@@ -572,7 +572,7 @@ function slowLinks() {
   const limits = { ...serverLimits, inputTotalMaxBytes: 1e6, outputTotalMaxBytes: 1e6 }
   const endpoint = new Endpoint(clock, silentLogger, limits)
   endpoint.start()
-  const open = () => {
+  const open = (connectedTo: string | null = null) => {
     let input: ReceiveBuffer
     const socket = {
       remoteAddress: '10.0.0.1',
@@ -581,6 +581,7 @@ function slowLinks() {
       onData(buffer: ReceiveBuffer) {
         input = buffer
       },
+      onConnect() {},
       onDrain() {},
       onClose() {},
       pause() {},
@@ -597,7 +598,7 @@ function slowLinks() {
     return {
       socket,
       receive,
-      connection: new SocketConnection(endpoint, socket as unknown as Socket, null)
+      connection: new SocketConnection(endpoint, socket as unknown as Socket, connectedTo)
     }
   }
   return { clock, open }
@@ -611,6 +612,25 @@ t.test('a slow reader of one large write is dropped only when it stops', async t
   t.notOk(connection.closed)
   clock.advance(7_000)
   t.ok(connection.closed)
+})
+
+t.test('a request that is still being sent is not taken for silence', async t => {
+  const { clock, open } = slowLinks()
+  for (const bytesPerSecond of [1_000, 0]) {
+    const { socket, connection } = open('10.0.0.1:10911')
+    connection.connected = true
+    const failures: string[] = []
+    const receiver = (name: string) => ({ responded() {}, failed: () => void failures.push(name) })
+    socket.bufferedBytes = 30_000
+    connection.invocations.add(1, 3_000, receiver('fixed'))
+    connection.invocations.add(2, { idleMs: 3_000, totalMs: 60_000 }, receiver('idle'))
+    for (let second = 0; second < 20; second++) {
+      socket.sentBytes += bytesPerSecond
+      clock.advance(1_000)
+    }
+    const expected = bytesPerSecond > 0 ? [false, ['fixed']] : [true, ['fixed', 'idle']]
+    t.strictSame([connection.closed, failures.sort((a, b) => a.localeCompare(b))], expected)
+  }
 })
 
 t.test('a slow sender for whose memory another waits is dropped only when it stops', async t => {

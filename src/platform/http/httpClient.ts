@@ -1,18 +1,18 @@
 import { readFile } from 'node:fs/promises'
 import http from 'node:http'
 import { Readable } from 'node:stream'
+import type { Clock } from '../clock.ts'
 import { buffersDropped } from '../process/garbage.ts'
+import { realClock } from '../real/realClock.ts'
 import { cachedLookup } from '../real/realLookup.ts'
+import { loadTcpInfo } from '../sockets/tcpInfo.ts'
+import { IDLE_TIMEOUT_MS, RequestWatchdog } from './requestWatchdog.ts'
 
-/** Idle timeout of a connection, ms. */
-const IDLE_TIMEOUT_MS = 15_000
 /**
  * Time for which an unused connection is kept, ms. A request fails if the server closes its
  * connection at that moment, so this must be shorter than the servers' limits: MinIO's is 30 s.
  */
 const KEEP_ALIVE_MS = 4_000
-/** Limit of a whole request, for servers that trickle, ms. */
-const REQUEST_MS = 300_000
 const RESPONSE_BYTES_MAX = 64 * 1024 * 1024
 /** PUT is missing: a store may still act on the first attempt, and damage the object (R-H9). */
 const RETRIED_METHODS = ['GET', 'HEAD', 'DELETE']
@@ -52,16 +52,18 @@ export class HttpClient {
   /** By protocol and proxy. */
   readonly #agents = new Map<string, http.Agent>()
   readonly #caFile: string | undefined
+  readonly #clock: Clock
   #ca: Buffer | undefined
   #isClosed = false
 
   /** `caFile`: PEM certificates that replace the authorities of Node.js. */
-  constructor(caFile?: string) {
+  constructor(caFile?: string, clock: Clock = realClock) {
+    this.#clock = clock
     this.#caFile = caFile
   }
 
   /**
-   * Rejects if no complete response arrives. Retries a GET, HEAD or DELETE if the server has
+   * Rejects if the transfer stalls (see `RequestWatchdog`) or breaks. Retries a GET, HEAD or DELETE if the server has
    * closed a reused connection instead of responding (RFC 9112, section 9.3.1).
    */
   async request(request: HttpRequest): Promise<HttpResponse> {
@@ -74,11 +76,12 @@ export class HttpClient {
     const protocol = url.protocol === 'https:' ? (await import('node:https')).default : http
     if (this.#caFile) this.#ca ??= await readFile(this.#caFile)
     const agent = await this.#agentFor(url, protocol.Agent)
+    // Without it, the end of an upload is invisible while it drains from the kernel's buffer.
+    if (body !== undefined) await loadTcpInfo()
     if (this.#isClosed) throw new Error('the client is closed')
-    let deadline: NodeJS.Timeout | undefined
-    let tunnel: NodeJS.Timeout | undefined
+    let watchdog: RequestWatchdog | undefined
     return await new Promise<HttpResponse | null>((resolve, reject) => {
-      const options = { method, headers, agent, ca: this.#ca, timeout: IDLE_TIMEOUT_MS }
+      const options = { method, headers, agent, ca: this.#ca }
       const request = protocol.request(url, options)
       let hasFailed = false
       const fail = (error: Error): void => {
@@ -86,17 +89,9 @@ export class HttpClient {
         reject(error)
         request.destroy()
       }
-      deadline = setTimeout(
-        () => fail(new Error(`request timed out after ${REQUEST_MS} ms`)),
-        REQUEST_MS
-      )
-      // The socket's timeout begins only when a proxy has made the connection.
-      tunnel = setTimeout(
-        () => fail(new Error(`no connection after ${IDLE_TIMEOUT_MS} ms`)),
-        IDLE_TIMEOUT_MS
-      )
-      request.on('socket', () => clearTimeout(tunnel))
-      request.on('timeout', () => fail(new Error(`no response for ${IDLE_TIMEOUT_MS} ms`)))
+      const isProxied = 'proxy' in agent && body !== undefined
+      watchdog = new RequestWatchdog(this.#clock, isProxied ? Buffer.byteLength(body) : 0, fail)
+      request.on('socket', socket => watchdog?.watch(socket))
       let isRetriable = RETRIED_METHODS.includes(method)
       request.on('error', (error: NodeJS.ErrnoException) => {
         const wasClosed = error.code === 'ECONNRESET' || error.code === 'EPIPE'
@@ -130,10 +125,7 @@ export class HttpClient {
         })
       })
       request.end(body)
-    }).finally(() => {
-      clearTimeout(deadline)
-      clearTimeout(tunnel)
-    })
+    }).finally(() => watchdog?.stop())
   }
 
   async #agentFor(url: URL, Direct: typeof http.Agent): Promise<http.Agent> {

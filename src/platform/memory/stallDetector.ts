@@ -8,6 +8,8 @@ const STALL_MS = 5_000
 export class StallDetector {
   /** Time since the last check that saw progress. */
   stalledMs = 0
+  /** Whether the peer was awaited at the last two checks, and made progress between them. */
+  hasAdvanced = false
   #progress: number | null = null
 
   get isStalled(): boolean {
@@ -18,6 +20,7 @@ export class StallDetector {
   observe(progress: number | null, intervalMs = 1_000): void {
     const isUnchanged = progress !== null && progress === this.#progress
     this.stalledMs = isUnchanged ? this.stalledMs + intervalMs : 0
+    this.hasAdvanced = progress !== null && this.#progress !== null && !isUnchanged
     this.#progress = progress
   }
 }
