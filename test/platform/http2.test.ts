@@ -3,6 +3,8 @@ import { once } from 'node:events'
 import { connect } from 'node:http2'
 import { connect as connectSocket, type Socket } from 'node:net'
 import t, { type Test } from 'tap'
+import { resetLimitFor } from '../../src/platform/http/cancellations.ts'
+import { ENHANCE_YOUR_CALM } from '../../src/platform/http/http2Stream.ts'
 import {
   type Http2ListenOptions,
   type Http2Stream,
@@ -222,6 +224,7 @@ t.test('a flood of frames that ask for nothing ends the connection', async t => 
     }
     await client.send()
     t.ok(client.hasEnded || client.goAwayCode !== undefined, what)
+    if (what === 'pings') t.equal(client.goAwayCode, ENHANCE_YOUR_CALM)
     // After some GOAWAYs, Node.js 24 leaves the connection to our timeouts.
     await until(() => {
       clock.advance(1_000)
@@ -246,9 +249,42 @@ t.test('a client that keeps resetting requests gets GOAWAY', async t => {
   const { peer, streams } = await serve(t)
   const client = await peer()
   const reset = (id: number): Buffer => numberFrame(FrameType.reset, id, ErrorCode.cancel)
-  await client.send(many(5_000, id => Buffer.concat([openRequest(id), reset(id)])))
+  await client.send(many(20_000, id => Buffer.concat([openRequest(id), reset(id)])))
   await until(() => client.hasEnded || client.goAwayCode !== undefined)
-  t.ok(streams.length < 5_000, `${streams.length} reached the server`)
+  t.ok(streams.length < 12_000, `${streams.length} reached the server`)
+})
+
+t.test('a client that cancels thousands of requests keeps the others', async t => {
+  const { peer, streams, clock } = await serve(t)
+  const client = await peer()
+  await client.send(many(9_001, openRequest))
+  for (const from of [2, 9_002]) {
+    await client.send(many(4_500, id => numberFrame(FrameType.reset, from + id, ErrorCode.cancel)))
+    clock.advance(1_000)
+  }
+  respond(streams[0]!)
+  await until(() => client.hasEnded || client.of(FrameType.data).length > 0)
+  const codes = client.of(FrameType.goAway).map(({ payload }) => payload.readUInt32BE(4))
+  // Older versions of Node.js cannot raise nghttp2's limit, so new calls move to a new connection.
+  const isRaised = resetLimitFor(10_000).streamResetBurst > 10_000
+  t.strictSame([client.hasEnded, codes], [false, isRaised ? [] : [ErrorCode.none]])
+})
+
+t.test('data within the window of a paused or rejected request is no flood', async t => {
+  const pause = (stream: Http2Stream): void => stream.pause()
+  for (const handle of [pause, respond]) {
+    const { peer, clock } = await serve(t, handle)
+    const client = await peer()
+    await client.send(many(5, openRequest))
+    if (handle === respond) await until(() => client.of(FrameType.reset).length === 5)
+    clock.advance(3_000)
+    for (let id = 1; id < 10; id += 2) {
+      await client.send(many(20, frame(FrameType.data, 0, id, Buffer.alloc(16_384))))
+      clock.advance(1_000)
+    }
+    await client.send()
+    t.strictSame([client.hasEnded, client.goAwayCode], [false, undefined], handle.name)
+  }
 })
 
 t.test('a connection has a limited number of streams', async t => {

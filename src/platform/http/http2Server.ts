@@ -2,6 +2,7 @@ import type { ServerHttp2Stream } from 'node:http2'
 import type net from 'node:net'
 import type { Clock } from '../clock.ts'
 import { listenForStreams, type StreamListenOptions } from '../sockets/streams.ts'
+import { resetLimitFor } from './cancellations.ts'
 import { Http2Connection, PREFACE_TIMEOUT_MS } from './http2Connection.ts'
 import { Http2Stream } from './http2Stream.ts'
 
@@ -32,13 +33,7 @@ const SESSION_LIMITS = {
   maxOutstandingPings: 10,
   maxSessionInvalidFrames: 1_000,
   /** Rejected streams in a row. */
-  maxSessionRejectedStreams: 100,
-  /**
-   * Streams that a client may reset at once, and then each second. Node.js 20 ignores both and
-   * keeps nghttp2's 1 000 and 33.
-   */
-  streamResetBurst: 2_000,
-  streamResetRate: 200
+  maxSessionRejectedStreams: 100
 }
 
 export interface Http2ListenOptions extends Omit<StreamListenOptions, 'protocol' | 'silenceMs'> {
@@ -124,10 +119,12 @@ export async function listenForHttp2(
   const { performServerHandshake } = await import('node:http2')
   const { clock, idleMs, streamsMax, admission } = options
   const connections = new Connections(options.streamBytesMax)
+  const streamWindowBytes = options.streamWindowBytes ?? STREAM_WINDOW_BYTES
+  const limits = { streamWindowBytes, resets: resetLimitFor(streamsMax) }
   const settings = {
     maxConcurrentStreams: streamsMax,
     maxHeaderListSize: HEADER_BYTES_MAX,
-    initialWindowSize: options.streamWindowBytes ?? STREAM_WINDOW_BYTES
+    initialWindowSize: streamWindowBytes
   }
   const open = (
     connection: Http2Connection,
@@ -137,24 +134,30 @@ export async function listenForHttp2(
     let headerBytes = 0
     for (const text of headers) headerBytes += text.length
     const bytes = STREAM_BYTES + headerBytes
-    if (!connections.reserve(connection, bytes)) {
+    // After a GOAWAY, the client repeats the request elsewhere, so it must not be handled here too.
+    if (connection.isDraining || !connections.reserve(connection, bytes)) {
+      connection.stoppedReading()
       stream.on('error', () => {})
       stream.close(REJECTED_STREAM)
       return
     }
     connection.received(headerBytes)
     connection.streamOpened()
-    const closed = (): void => {
+    const closed = (isComplete: boolean): void => {
       connections.release(connection, bytes)
-      connection.streamClosed()
+      connection.streamClosed(isComplete)
     }
-    onStream(new Http2Stream(stream, headers, connection.received, closed), connection)
+    onStream(new Http2Stream(stream, headers, connection, closed), connection)
   }
   const accept = (socket: net.Socket, opened: () => void): void => {
     if (socket.destroyed) return
     opened()
-    const session = performServerHandshake(socket, { ...SESSION_LIMITS, settings })
-    const connection = new Http2Connection(socket, session, clock)
+    const session = performServerHandshake(socket, {
+      ...SESSION_LIMITS,
+      ...limits.resets,
+      settings
+    })
+    const connection = new Http2Connection(socket, session, clock, limits)
     session.setLocalWindowSize(CONNECTION_WINDOW_BYTES)
     connections.add(connection)
     socket.once('close', () => {

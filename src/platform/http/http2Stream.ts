@@ -2,6 +2,7 @@ import type { OutgoingHttpHeaders, ServerHttp2Stream } from 'node:http2'
 
 /** HTTP/2's error code for a peer that causes too much load (RFC 9113, section 7). */
 export const ENHANCE_YOUR_CALM = 0xb
+const NO_ERROR = 0
 /** Node.js copies these and sets `endStream`, which is slow if that adds a property. */
 const WITH_TRAILERS = { endStream: false, waitForTrailers: true, sendDate: false }
 const ONLY_HEADERS = { endStream: true, sendDate: false }
@@ -15,29 +16,38 @@ export interface Http2StreamListener {
   closed(isComplete: boolean): void
 }
 
+/** Accounts for the input of its streams. */
+export interface Http2StreamOwner {
+  /** Gets the length of each body chunk, even if no listener reads it. */
+  received(bytes: number): void
+  /** A stream was paused or reset, and its client may still send what its window allows. */
+  stoppedReading(): void
+}
+
 /** One request and its response. Methods that send do nothing once it `isOver`. */
 export class Http2Stream {
   listener: Http2StreamListener | null = null
   readonly #stream: ServerHttp2Stream
   /** Alternating names and values. */
   readonly #headers: readonly string[]
+  readonly #owner: Http2StreamOwner
   #trailers: OutgoingHttpHeaders | null = null
   #isComplete = false
   #onFlushed: () => void = ignore
 
-  /** `onData` receives the length of each body chunk, even if no listener reads it. */
   constructor(
     stream: ServerHttp2Stream,
     headers: readonly string[],
-    onData: (bytes: number) => void,
-    onClose: () => void
+    owner: Http2StreamOwner,
+    onClose: (isComplete: boolean) => void
   ) {
     this.#stream = stream
     this.#headers = headers
+    this.#owner = owner
     // Without a listener an error would end the process. "close" follows it.
     stream.on('error', ignore)
     stream.on('data', (chunk: Buffer) => {
-      onData(chunk.length)
+      owner.received(chunk.length)
       // The copy frees the chunk's buffer, which holds everything that was read with it.
       if (!this.isOver) this.listener?.received(Buffer.from(chunk))
     })
@@ -45,7 +55,7 @@ export class Http2Stream {
       if (!this.isOver) this.listener?.ended()
     })
     stream.on('close', () => {
-      onClose()
+      onClose(this.#isComplete)
       this.#onFlushed()
       this.listener?.closed(this.#isComplete)
       // Node.js' map of streams keeps closed ones alive until a full collection, see `LinkedSet`.
@@ -90,6 +100,7 @@ export class Http2Stream {
   /** Stops reading the request. Its client can still fill the stream's window. */
   pause(): void {
     this.#stream.pause()
+    this.#owner.stoppedReading()
   }
 
   resume(): void {
@@ -112,7 +123,7 @@ export class Http2Stream {
 
   /** Resets the stream of a client that does not read. */
   abort(): void {
-    this.#stream.close(ENHANCE_YOUR_CALM)
+    this.#reset(ENHANCE_YOUR_CALM)
     this.#onFlushed()
   }
 
@@ -131,7 +142,12 @@ export class Http2Stream {
     this.#isComplete = true
     // A client that never ends its request would keep the stream open. Node.js submits trailers in
     // an immediate, so this one runs after them.
-    if (!this.#stream.readableEnded) setImmediate(() => this.#stream.close())
+    if (!this.#stream.readableEnded) setImmediate(() => this.#reset(NO_ERROR))
+  }
+
+  #reset(code: number): void {
+    if (!this.#stream.readableEnded) this.#owner.stoppedReading()
+    this.#stream.close(code)
   }
 }
 
