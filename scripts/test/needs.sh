@@ -25,7 +25,7 @@ for need in "$@"; do
     postgres) debian+=(postgresql) ;;
     promtool) debian+=(prometheus) ;;
     python3) debian+=(python3-venv) ;;
-    etcd | garage | rclone) forge+=("$need") ;;
+    etcd | garage | grpcurl | rclone) forge+=("$need") ;;
     cargo) forge+=(rust) ;;
     helm) forge+=(kubernetes-helm) ;;
     java8) forge+=(openjdk=8) ;;

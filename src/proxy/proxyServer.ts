@@ -26,6 +26,9 @@ import { Sending } from './send/sending.ts'
 import { ProxyTransactions } from './send/transactions.ts'
 import { implementation } from './service.ts'
 import { enforcementFieldsOf, type ProxySettings } from './settings.ts'
+import { HEALTH, HealthService } from './standard/health.ts'
+import { MESSAGING } from './standard/messagingSchema.ts'
+import { ReflectionService } from './standard/reflection.ts'
 import { OK } from './status.ts'
 
 /**
@@ -60,6 +63,7 @@ export class ProxyServer {
   readonly #sending: Sending
   readonly #receiving: Receiving
   readonly #server: GrpcServer
+  readonly #health = new HealthService([MESSAGING.name])
   readonly #remoting: RemotingProxy
   readonly #check: AccessCheck
   readonly #protectedMode: ProtectedMode
@@ -145,36 +149,35 @@ export class ProxyServer {
     const reconnects = new Reconnects(platform.clock, clients)
     const transactions = new ProxyTransactions(context)
     this.#sending = new Sending(context)
-    this.#server = new GrpcServer(
-      platform,
-      implementation(
-        {
-          ...routeHandlers(context, reconnects),
-          SendMessage: this.#sending.SendMessage,
-          RecallMessage: this.#sending.RecallMessage,
-          EndTransaction: transactions.EndTransaction,
-          ReceiveMessage: receiving.ReceiveMessage,
-          AckMessage: receiving.AckMessage,
-          ChangeInvisibleDuration: receiving.ChangeInvisibleDuration,
-          ForwardMessageToDeadLetterQueue: receiving.ForwardMessageToDeadLetterQueue,
-          SyncLiteSubscription: liteSyncHandler(context),
-          Telemetry: (stream, call) => clients.handleTelemetry(stream, call),
-          Heartbeat: async ({ clientType }, call) => {
-            reconnects.recordHeartbeat(call, clientType)
-            clients.recordHeartbeat(call, clientType)
-            return { status: OK }
-          },
-          NotifyClientTermination: async (_request, call) => {
-            await clients.remove(call.clientId)
-            return { status: OK }
-          }
+    const messaging = implementation(
+      {
+        ...routeHandlers(context, reconnects),
+        SendMessage: this.#sending.SendMessage,
+        RecallMessage: this.#sending.RecallMessage,
+        EndTransaction: transactions.EndTransaction,
+        ReceiveMessage: receiving.ReceiveMessage,
+        AckMessage: receiving.AckMessage,
+        ChangeInvisibleDuration: receiving.ChangeInvisibleDuration,
+        ForwardMessageToDeadLetterQueue: receiving.ForwardMessageToDeadLetterQueue,
+        SyncLiteSubscription: liteSyncHandler(context),
+        Telemetry: (stream, call) => clients.handleTelemetry(stream, call),
+        Heartbeat: async ({ clientType }, call) => {
+          reconnects.recordHeartbeat(call, clientType)
+          clients.recordHeartbeat(call, clientType)
+          return { status: OK }
         },
-        access,
-        logger,
-        { memory: platform.memory, sendBytesMax: this.#sending.bytesMax }
-      ),
-      limits.outputTotalMaxBytes
+        NotifyClientTermination: async (_request, call) => {
+          await clients.remove(call.clientId)
+          return { status: OK }
+        }
+      },
+      access,
+      logger,
+      { memory: platform.memory, sendBytesMax: this.#sending.bytesMax }
     )
+    const reflection = new ReflectionService([MESSAGING, HEALTH])
+    const handlers = new Map([...messaging, ...this.#health.handlers, ...reflection.handlers])
+    this.#server = new GrpcServer(platform, handlers, limits.outputTotalMaxBytes)
   }
 
   /** The port in use, even if 0 was configured. Throws before `start()`. */
@@ -221,6 +224,7 @@ export class ProxyServer {
     this.#expiring?.cancel()
     this.#reporting?.cancel()
     this.#receiving.close()
+    this.#health.stop()
     const stopped = this.#server.stop(STOP_GRACE_MS)
     await this.#clients.close()
     await Promise.all([stopped, this.#remoting.stop()])

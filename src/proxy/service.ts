@@ -121,7 +121,7 @@ function encodePart(part: ReceiveResponse['parts'][number]): Buffer {
 type AnyType = wire.Codec<wire.FieldTable>
 
 /** Reads the single request of a call. */
-function readRequest<T extends wire.FieldTable>(
+export function readRequest<T extends wire.FieldTable>(
   grpc: GrpcCall,
   type: wire.Codec<T>,
   bytesMax: number,

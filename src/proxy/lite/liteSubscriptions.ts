@@ -18,7 +18,7 @@ import { Code, type Read } from '../wire/index.ts'
 import { checkLiteTopic, checkParent, liteParentOf, liteQuotaOf } from './liteGroups.ts'
 
 /** By their numbers (`LiteSubscriptionAction`). */
-const ACTIONS = ['PARTIAL_ADD', 'PARTIAL_REMOVE', 'COMPLETE_ADD', 'COMPLETE_REMOVE'] as const
+export const ACTIONS = ['PARTIAL_ADD', 'PARTIAL_REMOVE', 'COMPLETE_ADD', 'COMPLETE_REMOVE'] as const
 /** Clients enforce their quota themselves; those that lag behind a change get some slack. */
 const QUOTA_GRACE = 300
 
