@@ -203,7 +203,7 @@ function fieldsOf(text: string): object {
   try {
     parsed = parseLenientJson(text)
   } catch (error) {
-    throw new ConfigError([`invalid JSON: ${reasonOf(error)}`], { cause: error })
+    throw new ConfigError([reasonOf(error)], { cause: error })
   }
   if (typeof parsed === 'object' && parsed !== null && !Array.isArray(parsed)) return parsed
   throw new ConfigError(['invalid JSON: expected object'])

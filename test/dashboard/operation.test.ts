@@ -146,7 +146,8 @@ t.test('a cluster is set up with the file of another one', inBrowser(), async t 
   await page.getByLabel('File').setInputFiles({
     name: 'cluster.json',
     mimeType: 'application/json',
-    buffer: Buffer.from(file)
+    // As PowerShell's `>` saves it.
+    buffer: Buffer.from(`\uFEFF${file}`, 'utf16le')
   })
   await page.getByRole('button', { name: 'Continue' }).click()
   t.match(await confirm(page, 'Import'), 'Topics: creates 1, overwrites 0: Orders')

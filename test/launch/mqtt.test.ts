@@ -86,7 +86,7 @@ t.test('a gateway that cannot start reports why in one sentence', thorough(), as
     t.not(status, 0)
     return stderr
   }
-  t.match(await run('-c', join(root, 'bad'), '-n', 'a:1'), /bad: mqttPort: .*number/)
+  t.match(await run('-c', join(root, 'bad'), '-n', 'a:1'), /bad: mqttPort = a: .*number/)
   t.match(await run('-c', join(root, 'none')), /No name server is configured/)
   t.match(await run('-c', join(root, 'missing')), /does not exist/)
 })

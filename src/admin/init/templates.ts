@@ -146,7 +146,8 @@ export function updatedText(
   before: string,
   after: string
 ): { text: string; missed: string[] } {
-  const lines = current.split('\n')
+  const newline = current.includes('\r\n') ? '\r\n' : '\n'
+  const lines = current.split(/\r?\n/)
   const old = before.split('\n')
   const missed: string[] = []
   for (const [index, line] of after.split('\n').entries()) {
@@ -155,5 +156,5 @@ export function updatedText(
     if (at < 0) missed.push(line)
     else lines[at] = line
   }
-  return { text: lines.join('\n'), missed }
+  return { text: lines.join(newline), missed }
 }

@@ -3,7 +3,7 @@ import { nearMissProblem } from './nearMiss.ts'
 import { encodingProblem, fileEncodingProblem, lineAt } from './writtenText.ts'
 
 /** The beginning of a line whose key is followed by a full-width colon, or by no space. */
-const KEY_WITH_WRONG_SEPARATOR = /^[ \t-]*\w+[ \t]*(：|:(?=\S))/gm
+const KEY_WITH_WRONG_SEPARATOR = /^[ \t-]*\w+[ \t]*(：|:(?=[^ \t\r\n]))/gm
 
 /** A file is not valid YAML. The message has line and column. */
 export class YamlError extends Error {
@@ -28,8 +28,10 @@ export interface Yaml {
 export async function loadYaml(): Promise<Yaml> {
   const { isScalar, isSeq, parseDocument, visit } = await import('yaml')
   const document = (text: string): Document => {
+    // The parser ends no line at a lone CR, and would take such a file for one comment.
+    const lines = text.replace(/\r(?!\n)/g, '\n')
     // As in RocketMQ, the last of duplicate keys wins, and `<<` copies the keys of an anchor.
-    const parsed = parseDocument(text, { schema: 'failsafe', uniqueKeys: false, merge: true })
+    const parsed = parseDocument(lines, { schema: 'failsafe', uniqueKeys: false, merge: true })
     const [error] = parsed.errors
     if (error !== undefined) throw new YamlError(firstLine(error))
     return parsed
@@ -76,7 +78,7 @@ function separatorProblem(line: string, keys: readonly string[]): string | null 
   if (!keys.includes(key)) return null
   return line.endsWith('：')
     ? `replace the full-width ： after ${key} with ": "`
-    : `put a space after "${key}:"`
+    : `put a space (U+0020) after "${key}:"`
 }
 
 function firstLine(error: Error): string {

@@ -35,6 +35,7 @@ t.test('an access control file means the same however it is saved', async t => {
     t.strictSame(await fieldsOf(save(TEXT)), clean, way)
   const typed = `# §\n${TEXT.replace('shop-app', '"shop-app"  # §')}`
   t.strictSame(await fieldsOf(withGbk(typed)), clean, 'quotes and GBK comments')
+  t.strictSame(await fieldsOf(`# old\n${TEXT}`.replaceAll('\n', '\r')), clean, 'CR')
   const merged = `base: &base\n  topicPerms: [Payments=DENY]\n${TEXT.replace(/topicPerms:.*/s, '<<: *base')}`
   t.strictSame(await fieldsOf(merged), clean, 'a merged anchor')
 })
@@ -51,6 +52,7 @@ t.test('a mistake that would drop a rule stops the start, and is named', async t
     ['    topicPerms', 'topicPerms', /topicPerms belongs to no account/],
     ['=DENY', '=DENY\n    topicPerms: [Orders=SUB]', /line 8: topicPerms is there twice/],
     ['admin: false', 'admin:false', /line 4: put a space/],
+    ['admin: false', 'admin:\u00a0false', /line 4: put a space/],
     ['admin: false', 'admin: ture', /admin: ture: use true or false/],
     ['PUB|SUB', 'pub', /defaultTopicPerm: pub: write PUB/],
     ['Payments', 'Payments\u200b', /invisible character/],
