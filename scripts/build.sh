@@ -36,8 +36,8 @@ installed=node_modules/.package-lock.json
 lacks() {
   if [ ! -e "$installed" ] || [ ! -e "node_modules/.bin/$1" ]; then return 0; fi
   # A checkout updates the file's timestamp even if no version changed, and npm takes seconds to notice.
-  [ package-lock.json -nt "$installed" ] && ! node -e '
-    const [wanted, had] = process.argv.slice(1).map(file => require(`./${file}`).packages)
+  [ -n "$(find package-lock.json -newer "$installed")" ] && ! node -e '
+    const [wanted, had] = process.argv.slice(1).map(file => require("./" + file).packages)
     const isThere = ([path, { version, optional }]) =>
       path === "" || (path in had ? had[path].version === version : optional)
     process.exit(Object.entries(wanted).every(isThere) ? 0 : 1)' package-lock.json "$installed"

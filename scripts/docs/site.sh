@@ -6,7 +6,7 @@ set -eu
 # shellcheck source=bin/help.sh
 . "$(dirname "$0")/../../bin/help.sh" && help_or_version "$@"
 cd "$(dirname "$0")/../../docs/site"
-if [ ! -e node_modules/.package-lock.json ] || [ package-lock.json -nt node_modules/.package-lock.json ]; then
+if [ ! -e node_modules/.package-lock.json ] || [ -n "$(find package-lock.json -newer node_modules/.package-lock.json)" ]; then
   npm ci --no-audit --no-fund --loglevel=error >&2
   touch node_modules/.package-lock.json
 fi

@@ -41,7 +41,7 @@ if wanted consumer; then
     done
   }
   sends TopicTest TagA &
-  pids[sends]=$!
+  pids["sends"]=$!
   for name in tag orderly strategy trace interceptor retry-concurrent retry-order; do
     begin "consumer-$name" "consumer-$name"
     expect "consumer-$name" 3 'subscribe (orderly )?callback' 90
@@ -49,14 +49,14 @@ if wanted consumer; then
   done
   finish sends
   sends min '' &
-  pids[sends]=$!
+  pids["sends"]=$!
   begin consumer-broadcast-1 consumer-broadcast
   begin consumer-broadcast-2 consumer-broadcast
   expect consumer-broadcast-1 3 'subscribe callback' 90
   expect consumer-broadcast-2 3 'subscribe callback' 90
   finish consumer-broadcast-1 consumer-broadcast-2 sends
   sends ns%test-topic testPull &
-  pids[sends]=$!
+  pids["sends"]=$!
   begin consumer-pull-poll consumer-pull-poll
   expect consumer-pull-poll 2 'messageQueue:' 90
   finish consumer-pull-poll

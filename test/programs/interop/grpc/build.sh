@@ -21,7 +21,10 @@ case "$1" in
     cp -r "$from/Cargo.toml" "$from/src" "$to"
     cargo build -q --manifest-path "$to/Cargo.toml" --target-dir "$to/target"
     # It logs every message to the terminal.
-    printf '#!/bin/sh\nexec "%s" "$@" 2>"%s/$2.log"\n' "$to/target/debug/interop" "$to" >"$to/client"
+    cat >"$to/client" <<END
+#!/bin/sh
+exec "$to/target/debug/interop" "\$@" 2>"$to/\$2.log"
+END
     chmod +x "$to/client"
     ;;
 esac >&2

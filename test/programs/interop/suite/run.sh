@@ -61,7 +61,7 @@ build
 if [ -z "$nameserver" ]; then exit; fi
 started=()
 trap 'kill "${started[@]}" 2>/dev/null || true' EXIT
-rm -rf "$logs" "$out/brokers" "$out/home" && mkdir -p "$logs"
+rm -rf "$logs" "${out:?}/brokers" "${out:?}/home" && mkdir -p "$logs"
 for number in $(seq "$(masters | wc -l)" $((brokers - 1))); do more "$number"; done
 until [ "$(masters | wc -l)" -ge "$brokers" ]; do sleep 0.5; done
 if [ "$version" = 5.3.3 ]; then
