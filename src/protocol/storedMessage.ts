@@ -164,7 +164,7 @@ const written = new DataViewCache()
 /**
  * Writes a message at `at` and returns its size. The physical offset is 0, to be patched when the
  * position is known. Uses V2 if the topic is longer than 127 bytes, as 5.3 does, else V1. The
- * caller checks lengths: a property block above PROPERTIES_BYTES_MAX throws RangeError.
+ * caller checks lengths: a topic or a property block above 32 767 bytes throws RangeError.
  */
 export function writeStoredMessage(target: Uint8Array, at: number, fields: MessageFields): number {
   const propertiesBytes = propertiesBytesOf(fields)
@@ -172,6 +172,7 @@ export function writeStoredMessage(target: Uint8Array, at: number, fields: Messa
     throw new RangeError(`${propertiesBytes} bytes of properties, limit ${PROPERTIES_BYTES_MAX}`)
   const total = storedMessageSize(fields)
   const topicBytes = fields.topicBytes.length
+  if (topicBytes > 32_767) throw new RangeError(`a topic of ${topicBytes} bytes, limit 32767`)
   const version2 = topicBytes > TOPIC_BYTES_MAX
   const sysFlag = hostBits(fields.sysFlag, fields.bornHost, fields.storeHost)
   const view = written.of(target)

@@ -1,4 +1,4 @@
-import { putBytes, putInt16, putInt32 } from '../bytes.ts'
+import { putBytes, putInt32 } from '../bytes.ts'
 import { decimalBytes, writeDecimal } from './decimal.ts'
 
 /**
@@ -18,7 +18,7 @@ export function binaryEntry(key: string, value: string): Buffer {
 export function binaryKey(key: string): Buffer {
   const bytes = Buffer.from(key)
   const head = Buffer.alloc(2 + bytes.length + 4)
-  putInt16(head, 0, bytes.length)
+  head.writeInt16BE(bytes.length)
   bytes.copy(head, 2)
   return head
 }

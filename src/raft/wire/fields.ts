@@ -24,10 +24,11 @@ export class FieldWriter {
     this.#bytes = Buffer.allocUnsafe(bytes)
   }
 
-  /** Throws RangeError for a negative number, which would be read as another one. */
+  /** Throws RangeError for a number below 0 or beyond 2^53, which would be read as another one. */
   uint(field: number, value: number): void {
     if (value === 0) return
-    if (value < 0) throw new RangeError(`field ${field} is ${value}`)
+    if (value < 0 || value > Number.MAX_SAFE_INTEGER)
+      throw new RangeError(`field ${field} is ${value}`)
     this.#varint((field << 3) | VARINT)
     this.#varint(value)
   }
@@ -42,7 +43,8 @@ export class FieldWriter {
     if (this.#shortAscii(value)) return
     const bytes = Buffer.byteLength(value)
     this.#varint(bytes)
-    this.#at += this.#bytes.write(value, this.#at, bytes)
+    this.#bytes.write(value, this.#at)
+    this.#at += bytes
   }
 
   /**
@@ -63,7 +65,10 @@ export class FieldWriter {
     return true
   }
 
+  /** Throws RangeError if the fields did not fit. */
   finish(): Buffer {
+    if (this.#at > this.#bytes.length)
+      throw new RangeError(`fields of ${this.#at} bytes, limit ${this.#bytes.length}`)
     return this.#bytes.subarray(0, this.#at)
   }
 

@@ -22,6 +22,8 @@ export function putPositionAndSize(
   position: number,
   size: number
 ): void {
+  // A larger size would change the position, with which it shares a byte.
+  if ((size & SIZE_MAX) !== size) throw new RangeError(`a size of ${size} bytes, limit ${SIZE_MAX}`)
   putInt32(bytes, at + 6, size)
   putPosition(bytes, at, position)
 }

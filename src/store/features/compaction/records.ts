@@ -41,8 +41,7 @@ export function keyName(queueId: number, bytes: Uint8Array, start: number, end: 
   const isLong = end - start > PLAIN_KEY_BYTES_MAX
   const digest = isLong ? hash('sha256', bytes.subarray(start, end), 'base64') : null
   const name = Buffer.allocUnsafe(3 + (digest?.length ?? end - start))
-  name[0] = queueId >>> 8
-  name[1] = queueId
+  name.writeUInt16BE(queueId)
   name[2] = isLong ? 1 : 0
   if (digest !== null) name.write(digest, 3)
   else for (let at = start; at < end; at++) name[3 + at - start] = bytes[at]!

@@ -92,14 +92,18 @@ class PopWriter {
     this.i64(ref.popTime)
   }
 
-  offsets(offsets: readonly number[]): void {
+  /** Throws RangeError for more than 255 offsets, or unless all are within 2^32 after the first. */
+  offsets(offsets: ArrayLike<number>): void {
     if (offsets.length > 255) throw new RangeError(`${offsets.length} offsets of a pop, limit 255`)
     this.u8(offsets.length)
     if (offsets.length === 0) return
-    const span = offsets.at(-1)! - offsets[0]!
-    if (span >= 2 ** 32) throw new RangeError(`the offsets of a pop span ${span}, limit 2^32`)
     this.i64(offsets[0]!)
-    for (let i = 1; i < offsets.length; i++) this.u32(offsets[i]! - offsets[0]!)
+    for (let i = 1; i < offsets.length; i++) {
+      const span = offsets[i]! - offsets[0]!
+      if (span < 0 || span >= 2 ** 32)
+        throw new RangeError(`the offsets of a pop span ${span}, limit 2^32`)
+      this.u32(span)
+    }
   }
 
   job({ destination, failure }: ReturnedJob): void {
@@ -205,7 +209,9 @@ export function encodeAcks(acks: readonly PopAck[]): Buffer {
   const writer = new PopWriter()
   for (const ack of acks) {
     writer.name(ack)
-    writer.offsets(ack.offsets)
+    // A client may list its offsets in any order, but distances from the first are unsigned.
+    const { offsets } = ack
+    writer.offsets(offsets.length > 1 ? Float64Array.from(offsets).sort() : offsets)
   }
   return writer.end()
 }
