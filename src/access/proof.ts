@@ -5,6 +5,7 @@ import {
   type RemotingCommand,
   RequestCode,
   typedRequest,
+  UNSIGNED_BODY_BYTES_MAX,
   UserInfo
 } from '../protocol/index.ts'
 import type { Account } from './account.ts'
@@ -43,6 +44,8 @@ function ownNewPassword(request: RemotingCommand): string | null {
   }
   if (code !== RequestCode.AUTH_UPDATE_USER || fieldText(request, 'username') !== signer)
     return null
+  // The signature is wrong, so anybody may have sent the body.
+  if (body !== null && body.length > UNSIGNED_BODY_BYTES_MAX) return null
   try {
     return UserInfo.decode(body).password ?? null
   } catch {

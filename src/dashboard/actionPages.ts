@@ -1,6 +1,7 @@
 import type { Context } from 'hono'
 import { html } from 'hono/html'
 import { z } from 'zod'
+import { measureJson, ProtocolError } from '../protocol/index.ts'
 import type { Env, Viewer } from './access/viewers.ts'
 import { type Action, locations, type Scope } from './action.ts'
 import type { PageQuery, RenderedPage, View } from './page.ts'
@@ -38,7 +39,14 @@ export class ActionPages {
   /** Handles an API request: runs the action, or describes its effect. */
   async handleApi(context: Context<Env>): Promise<Response> {
     const [action, scope] = [this.#action, this.#scope]
-    const input: unknown = await context.req.json().catch(() => null)
+    let input: unknown = null
+    try {
+      const text = await context.req.text()
+      measureJson(text)
+      input = JSON.parse(text)
+    } catch (error) {
+      if (error instanceof ProtocolError) return context.json({ error: error.message }, 400)
+    }
     const parsed = action.fields.strict().safeParse(input)
     if (!parsed.success) {
       const error = parsed.error.issues.map(issue => `${issue.path.join('.')}: ${issue.message}`)

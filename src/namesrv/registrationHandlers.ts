@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import { crc32 } from 'node:zlib'
-import { LogOnce, type MemoryShare } from '../platform/index.ts'
+import { LogOnce, type MemoryBudget } from '../platform/index.ts'
 import {
   decodeRegisterBrokerBody,
   fieldText,
@@ -37,7 +37,7 @@ export function registrationHandlers(context: NameServerContext): NameServerHand
    * A rejection repeats with every registration, so each is logged once until another one occurs.
    */
   const rejections = new LogOnce(REJECTIONS_MAX)
-  const tableCache = new TopicTableCache(context.memory.shares.caches)
+  const tableCache = new TopicTableCache(context.memory)
 
   /** Logs topics that were skipped. The rest of the registration is accepted. */
   const reportSkippedTopics = (registration: Registration, overLimit: number): void => {
@@ -234,6 +234,8 @@ type Tables = Pick<Registration, 'version' | 'topics' | 'badTopics' | 'filterSer
 
 /** Approximate memory of a topic in a parsed registration. */
 const PARSED_TOPIC_BYTES = 160
+/** Memory that a name server needs for each topic of a registration while it reads that, bytes. */
+const DECODING_TOPIC_BYTES = 1_536
 /** Smaller bodies are parsed each time. */
 const CACHE_BODY_BYTES_MIN = 4_096
 
@@ -244,9 +246,11 @@ const CACHE_BODY_BYTES_MIN = 4_096
 class TopicTableCache {
   readonly #byAddress = new Map<string, { id: string; tables: Tables; bytes: number }>()
   readonly #bytesMax: number
+  readonly #topicsMax: number
   #bytes = 0
 
-  constructor(share: MemoryShare) {
+  constructor({ shares: { caches: share }, totalBytes }: MemoryBudget) {
+    this.#topicsMax = Math.floor(totalBytes / DECODING_TOPIC_BYTES)
     this.#bytesMax = share.limitBytes
     share.track(() => this.#bytes)
   }
@@ -263,11 +267,11 @@ class TopicTableCache {
     if (last !== undefined && last.id === header.tableId) return last.tables
     if (body === null || body.length < CACHE_BODY_BYTES_MIN) {
       this.#remove(key)
-      return readTables(request)
+      return readTables(request, this.#topicsMax)
     }
     const id = createHash('sha256').update(`${version} `).update(body).digest('base64')
     if (last?.id === id) return last.tables
-    const tables = readTables(request)
+    const tables = readTables(request, this.#topicsMax)
     this.#remove(key)
     // The parsed names may retain the text of the body.
     const bytes = body.length + (tables.topics?.size ?? 0) * PARSED_TOPIC_BYTES
@@ -294,11 +298,14 @@ const ZLIB_FIRST_BYTE = 0x78
  * 5.3 brokers send `compressed` = false even if they compressed the body, but a zlib stream and
  * JSON begin differently.
  */
-function readTables({ header, body, version }: RequestOf<'REGISTER_BROKER'>): Tables {
+function readTables(
+  { header, body, version }: RequestOf<'REGISTER_BROKER'>,
+  topicsMax: number
+): Tables {
   if (body === null) return { version: NO_VERSION, topics: null, badTopics: [], filterServers: [] }
   const { brokerName } = header
   const compressed = header.compressed === true || body[0] === ZLIB_FIRST_BYTE
-  const decoded = decodeRegisterBrokerBody(body, version, compressed)
+  const decoded = decodeRegisterBrokerBody(body, version, compressed, topicsMax)
   const { dataVersion, topicConfigTable, topicQueueMappingInfoMap } =
     decoded.topicConfigSerializeWrapper
   const topics = new Map<string, TopicQueues>()

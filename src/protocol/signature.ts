@@ -15,6 +15,9 @@ export const AccessField = {
  */
 const UNIQUE_KEY_QUERY = '_UNIQUE_KEY_QUERY'
 
+/** Largest body that is parsed before its request's signature has been verified, bytes. */
+export const UNSIGNED_BODY_BYTES_MAX = 65_536
+
 type Fields = Record<string, string>
 
 /** Credentials of a client. */

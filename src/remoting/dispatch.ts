@@ -15,6 +15,7 @@ import {
   response
 } from '../protocol/index.ts'
 import type { Endpoint } from './endpoint.ts'
+import { rejectLongHeader } from './longHeaders.ts'
 import type { OwnedConnection, RequestHead } from './types.ts'
 
 const REMARK_CHARACTERS_MAX = 2_048
@@ -28,7 +29,11 @@ export function dispatch(
   connection: OwnedConnection,
   frame: Frame
 ): Promise<void> | null {
-  const { frameHandlers } = endpoint
+  const { frameHandlers, limits } = endpoint
+  if (frame.bodyAt - frame.headerAt > limits.headerBytesMax) {
+    rejectLongHeader(connection, frame, limits.headerBytesMax)
+    return null
+  }
   if (frameHandlers !== null) {
     const handler = frameHandlers.get(peekCode(frame))
     if (handler !== undefined) {

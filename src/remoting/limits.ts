@@ -7,6 +7,11 @@ export interface RemotingLimits {
   /** Largest frame with its length word, in both directions. */
   frameBytesMax: number
   /**
+   * Longest header that is read. The longest real one is that of a send, whose 32 767 bytes of
+   * properties may take six times as many in JSON.
+   */
+  headerBytesMax: number
+  /**
    * Maximum number of connections. A server rejects further ones; a client closes the one that was
    * idle longest.
    */
@@ -49,6 +54,7 @@ const MIB = 1_048_576
 
 export const serverLimits: RemotingLimits = {
   frameBytesMax: 16 * MIB,
+  headerBytesMax: MIB,
   connectionsMax: 20_000,
   anonymousMax: Number.POSITIVE_INFINITY,
   anonymousMs: Number.POSITIVE_INFINITY,
@@ -64,6 +70,7 @@ export const serverLimits: RemotingLimits = {
 
 export const clientLimits: RemotingLimits = {
   ...serverLimits,
+  headerBytesMax: serverLimits.frameBytesMax,
   connectionsMax: 1_024,
   invocationsMax: 65_535
 }

@@ -184,11 +184,11 @@ t.test('an empty header, or JSON that is not an object, is a bad frame', async t
     t.throws(() => withHeader(text), { code: 'LMQ_BAD_FRAME' }, text)
 })
 
-t.test('a field that is an object is its text, down to 64 levels', async t => {
+t.test('a field that is an object is its text, while the header has at most 64 levels', async t => {
   const nested = (levels: number): string => `${'{"a":'.repeat(levels)}1${'}'.repeat(levels)}`
-  const { extFields } = withHeader(`{"code":10,"extFields":{"f":${nested(64)}}}`)
-  t.equal(extFields?.['f'], nested(64))
-  for (const levels of [65, 100_000]) {
+  const { extFields } = withHeader(`{"code":10,"extFields":{"f":${nested(62)}}}`)
+  t.equal(extFields?.['f'], nested(62))
+  for (const levels of [63, 100_000]) {
     const text = `{"code":10,"extFields":{"f":${nested(levels)}}}`
     t.throws(() => withHeader(text), { code: 'LMQ_BAD_FRAME' }, `${levels} levels`)
   }

@@ -1,6 +1,8 @@
 import {
   type BrokerData as BrokerDataBody,
+  type JsonLimits,
   logicalQueuesOf,
+  TABLE_JSON,
   TopicRouteData
 } from '../../protocol/index.ts'
 import { malformedResponse } from '../errors.ts'
@@ -8,13 +10,13 @@ import type { BrokerData, TopicRoute } from './route.ts'
 
 /** Decoder of a body; the beans of `protocol` have this shape. */
 export interface Decoder<T> {
-  decode(body: Buffer | null): T
+  decode(body: Buffer | null, limits: JsonLimits): T
 }
 
 /** Reads a server's JSON body. `source` is its address, for the error message. */
 export function readBody<T>(form: Decoder<T>, body: Buffer | null, source: string): T {
   try {
-    return form.decode(body)
+    return form.decode(body, TABLE_JSON)
   } catch (error) {
     throw malformedResponse(source, error)
   }

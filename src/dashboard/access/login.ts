@@ -13,6 +13,8 @@ const BODY_BYTES_MAX = 16 * 1024 * 1024
 const READER_BYTES_MAX = 64 * 1024
 /** Largest unauthenticated request, bytes: a name and a password. */
 const LOGIN_BYTES_MAX = 16 * 1024
+/** Maximum fields of a form. Each takes memory, however short it is. */
+const FORM_FIELDS_MAX = 50_000
 
 /** Serves the login and the logout, which need no viewer. */
 export function serveLogin(
@@ -86,16 +88,37 @@ export function requireViewer(app: Hono<Env>, responder: Responder, viewers: Vie
     })
 }
 
-/** Rejects bodies that are too large or have no Content-Length, before reading them. */
+/**
+ * Rejects bodies that are too large or have no Content-Length, before reading them, and forms with
+ * too many fields, before parsing them.
+ */
 function bodyLimit(bytesMax: number): MiddlewareHandler {
-  return (context, next) => {
+  return async (context, next) => {
     const { req } = context
     if (req.header('transfer-encoding') !== undefined)
       throw new HTTPException(411, { message: 'Send a Content-Length' })
-    if (Number(req.header('content-length') ?? 0) > bytesMax)
+    const bytes = Number(req.header('content-length') ?? 0)
+    if (bytes > bytesMax)
       throw new HTTPException(413, { message: `The limit is ${bytesMax} bytes` })
-    return next()
+    if (bytes > READER_BYTES_MAX && (await hasTooManyFields(req.raw)))
+      throw new HTTPException(413, { message: `The limit is ${FORM_FIELDS_MAX} fields` })
+    return await next()
   }
+}
+
+async function hasTooManyFields(request: Request): Promise<boolean> {
+  const type = request.headers.get('content-type') ?? ''
+  const isEncoded = /urlencoded/i.test(type)
+  if (!isEncoded && !/multipart/i.test(type)) return false
+  const body = Buffer.from(await request.clone().arrayBuffer())
+  // Each part of a multipart form begins with a line that begins with two hyphens.
+  const separator = isEncoded ? '&' : '\r\n--'
+  let at = -1
+  for (let fields = 0; fields <= FORM_FIELDS_MAX; fields++) {
+    at = body.indexOf(separator, at + 1)
+    if (at < 0) return false
+  }
+  return true
 }
 
 /** Returns a path on this server, to prevent open redirects. */

@@ -1,4 +1,5 @@
 import avro from 'avsc'
+import { measureJson } from '../../protocol/index.ts'
 import { countAvro } from './avroCount.ts'
 import type { Compile } from './decode.ts'
 
@@ -17,6 +18,7 @@ const LONG = avro.types.LongType.__with({
 })
 
 export const compile: Compile = text => {
+  measureJson(text)
   // Only writers need defaults, and nested ones take exponential time to check.
   const schema = JSON.parse(text, (name, value) => (name === 'default' ? undefined : value))
   const type = avro.Type.forSchema(schema as avro.Schema, { registry: { long: LONG } })

@@ -3,6 +3,7 @@ import type { AuthAcl, AuthUser } from '../../client/index.ts'
 import {
   AclInfo,
   isSystemGroup,
+  measureJson,
   SubscriptionGroupConfig,
   TopicConfig,
   UserInfo
@@ -90,6 +91,7 @@ const shape = z.object({
 
 /** Parses a file of `fileOf` or `mqadmin exportMetadata`. Throws if it is malformed. */
 export function readFile(text: string): Content {
+  measureJson(text)
   const { topicConfigTable, subscriptionGroupTable, users, acls } = shape.parse(JSON.parse(text))
   const decode = <T>(form: { decode: (body: string) => T }, value: unknown): T =>
     form.decode(JSON.stringify(value))

@@ -18,6 +18,7 @@ import {
   putPhysicalOffset,
   type QueueGaps,
   SystemTopic,
+  TABLE_JSON,
   TopicConfigSerializeWrapper,
   TopicQueueMappingSerializeWrapper
 } from '../../protocol/index.ts'
@@ -81,7 +82,7 @@ export async function exportStore(
   const abort = join(root, 'abort')
   await disk.writeFileAtomic(abort, Buffer.alloc(0))
   const offsets = new Map(
-    ConsumerOffsetSerializeWrapper.decode(options.settings.offsets).offsetTable
+    ConsumerOffsetSerializeWrapper.decode(options.settings.offsets, TABLE_JSON).offsetTable
   )
   let messages = 0
   let firstMs = Number.MAX_SAFE_INTEGER
@@ -126,7 +127,10 @@ export async function exportStore(
     disk.writeFileAtomic(join(config, name), bytes)
   const { topics, groups, delays, modes } = options.settings
   await write('topics.json', topics)
-  const { topicQueueMappingDetailMap: mappings } = TopicConfigSerializeWrapper.decode(topics)
+  const { topicQueueMappingDetailMap: mappings } = TopicConfigSerializeWrapper.decode(
+    topics,
+    TABLE_JSON
+  )
   await write(
     'topicQueueMapping.json',
     TopicQueueMappingSerializeWrapper.encode({ topicQueueMappingInfoMap: mappings ?? new Map() })

@@ -16,6 +16,7 @@ import {
   type SubscriptionGroupConfig,
   SubscriptionGroupWrapper,
   SystemTopic,
+  TABLE_JSON,
   TopicConfigSerializeWrapper,
   type TopicQueueMappingDetail,
   TopicQueueMappingSerializeWrapper
@@ -103,9 +104,13 @@ export async function readSettings(disk: Disk, root: string): Promise<SourceSett
 /** Throws SourceError if a topic is of a kind that only RocketMQ has. */
 export function parseSettings(files: SettingsFiles): SharedSettings {
   const { topicConfigTable, topicQueueMappingDetailMap } = TopicConfigSerializeWrapper.decode(
-    files.topics
+    files.topics,
+    TABLE_JSON
   )
-  const { topicQueueMappingInfoMap } = TopicQueueMappingSerializeWrapper.decode(files.mappings)
+  const { topicQueueMappingInfoMap } = TopicQueueMappingSerializeWrapper.decode(
+    files.mappings,
+    TABLE_JSON
+  )
   const mappings = new Map([...topicQueueMappingInfoMap, ...(topicQueueMappingDetailMap ?? [])])
   const topics = new Map<string, TopicSettings>()
   for (const topic of topicConfigTable.values()) {
@@ -122,8 +127,11 @@ export function parseSettings(files: SettingsFiles): SharedSettings {
       ...(mapping === undefined ? {} : { mapping: mappingOf(mapping) })
     })
   }
-  const groups = SubscriptionGroupWrapper.decode(files.groups)
-  const { messageRequestModeMap } = MessageRequestModeSerializeWrapper.decode(files.modes)
+  const groups = SubscriptionGroupWrapper.decode(files.groups, TABLE_JSON)
+  const { messageRequestModeMap } = MessageRequestModeSerializeWrapper.decode(
+    files.modes,
+    TABLE_JSON
+  )
   const modes = new Map<string, RequestMode>()
   for (const [topic, byGroup] of messageRequestModeMap)
     for (const [group, { mode, popShareQueueNum }] of byGroup)
@@ -132,7 +140,7 @@ export function parseSettings(files: SettingsFiles): SharedSettings {
     topics,
     groups: [...groups.subscriptionGroupTable.values()].map(groupSettings),
     offsets: consumerOffsets(files.offsets),
-    delays: new Map(DelayOffsetSerializeWrapper.decode(files.delays).offsetTable),
+    delays: new Map(DelayOffsetSerializeWrapper.decode(files.delays, TABLE_JSON).offsetTable),
     modes
   }
 }
@@ -175,7 +183,7 @@ export function offsetsIn(
 }
 
 function consumerOffsets(json: Buffer): ConsumerOffset[] {
-  const { offsetTable, lmqOffsetTable } = ConsumerOffsetSerializeWrapper.decode(json)
+  const { offsetTable, lmqOffsetTable } = ConsumerOffsetSerializeWrapper.decode(json, TABLE_JSON)
   const light = [...(lmqOffsetTable ?? [])].map(
     ([key, offset]) => [key, new Map([[0, offset]])] as const
   )

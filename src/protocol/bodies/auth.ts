@@ -1,4 +1,5 @@
-import { type Bean, type BeanOf, bean, parseJson } from '../json/bean.ts'
+import { type Bean, type BeanOf, bean, fromClients, parseJson } from '../json/bean.ts'
+import { TABLE_JSON } from '../json/limits.ts'
 import { list, optional, text } from '../json/schema.ts'
 
 const userInfoFields = {
@@ -15,7 +16,7 @@ const userInfoFields = {
  */
 export interface UserInfo extends BeanOf<typeof userInfoFields> {}
 /** @internal */
-export const UserInfo: Bean<UserInfo> = bean('UserInfo', userInfoFields)
+export const UserInfo: Bean<UserInfo> = fromClients(bean('UserInfo', userInfoFields))
 
 const policyEntryInfoFields = {
   /** `Topic:orders`, `Group:g*`, `Cluster:*` or `*`. */
@@ -58,7 +59,7 @@ function listBody<T>(item: Bean<T>, name: string) {
   const form = list(item)
   return {
     encode: (items: T[]): Buffer => Buffer.from(String(form.write(items))),
-    decode: (body: Buffer | null): T[] => form.read(parseJson(body, name), name)
+    decode: (body: Buffer | null): T[] => form.read(parseJson(body, name, TABLE_JSON), name)
   }
 }
 

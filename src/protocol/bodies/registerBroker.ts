@@ -3,6 +3,7 @@ import { getInt32, putInt32 } from '../bytes.ts'
 import { ProtocolError } from '../errors.ts'
 import { FRAME_BYTES_MAX } from '../frames/frame.ts'
 import { bean, parseJson } from '../json/bean.ts'
+import { BODY_JSON, measureJson } from '../json/limits.ts'
 import { list, mapOf, type Of, text } from '../json/schema.ts'
 import { inflateLimited } from '../messages/compression.ts'
 import { Version } from '../versions.ts'
@@ -53,15 +54,23 @@ export const REGISTER_FRAME_BYTES_MAX = FRAME_BYTES_MAX - 65_536
 /** Plain size above which a compressed registration is rejected: some 500,000 topics. */
 export const REGISTER_BODY_BYTES_MAX = 64 * 1024 * 1024
 
+/** Maximum topics of a compressed registration, however much memory there is. */
+const PACKED_TOPICS_MAX = 500_000
+
+/** Longest text of one topic or mapping in a compressed registration, bytes. */
+const PACKED_TEXT_BYTES_MAX = 1024 * 1024
+
 /**
  * Reads a registration of any RocketMQ version; `version` and `compressed` are those of the
  * request. Before 3.0.11 the body is the topic table alone, and may be missing. Throws
- * ProtocolError LMQ_BAD_BODY.
+ * ProtocolError LMQ_BAD_BODY, also if a compressed body has more than `topicsMax` topics: a few
+ * kilobytes can expand to millions.
  */
 export function decodeRegisterBrokerBody(
   body: Buffer | null,
   version: number,
-  compressed: boolean
+  compressed: boolean,
+  topicsMax: number = PACKED_TOPICS_MAX
 ): RegisterBrokerBody {
   if (body === null || body.length === 0) return RegisterBrokerBody.of()
   if (version < Version.V3_0_11)
@@ -69,7 +78,8 @@ export function decodeRegisterBrokerBody(
       topicConfigSerializeWrapper: TopicConfigSerializeWrapper.decode(body)
     })
   if (!compressed) return RegisterBrokerBody.decode(body)
-  return new PackedReader(inflateLimited(body, REGISTER_BODY_BYTES_MAX)).body(version)
+  const reader = new PackedReader(inflateLimited(body, REGISTER_BODY_BYTES_MAX))
+  return reader.body(version, Math.min(topicsMax, PACKED_TOPICS_MAX))
 }
 
 const attributesForm = mapOf(text())
@@ -120,15 +130,18 @@ function int32(value: number): Buffer {
 class PackedReader {
   readonly #bytes: Buffer
   #at = 0
+  /** The JSON texts together may have as many values as one plain body. */
+  #valuesLeft = BODY_JSON.valuesMax
 
   constructor(bytes: Buffer) {
     this.#bytes = bytes
   }
 
-  body(version: number): RegisterBrokerBody {
+  body(version: number, topicsMax: number): RegisterBrokerBody {
     const dataVersion = DataVersion.decode(this.#text())
     const topicConfigTable = new Map<string, TopicConfig>()
-    for (let left = this.#int(); left > 0; left--) {
+    const topics = this.#count(topicsMax, 'topics')
+    for (let left = topics; left > 0; left--) {
       const topic = readTopic(this.#text())
       topicConfigTable.set(topic.topicName, topic)
     }
@@ -137,7 +150,7 @@ class PackedReader {
       servers === '' ? [] : serversForm.read(parseJson(servers, 'filter servers'), 'filter servers')
     const mappings = new Map<string, TopicQueueMappingInfo>()
     if (version >= Version.V5_0_0) {
-      for (let left = this.#int(); left > 0; left--) {
+      for (let left = this.#count(topicsMax - topics, 'static topics'); left > 0; left--) {
         const mapping = TopicQueueMappingInfo.decode(this.#text())
         mappings.set(mapping.topic, mapping)
       }
@@ -156,9 +169,31 @@ class PackedReader {
     return getInt32(this.#bytes, this.#take(4))
   }
 
+  #count(max: number, what: string): number {
+    const count = this.#int()
+    if (count <= max) return count
+    throw new ProtocolError(
+      'LMQ_BAD_BODY',
+      `the registration has ${count} ${what}, limit ${max}: give the name server more memory, or spread the topics over more broker groups`
+    )
+  }
+
   #text(): string {
-    const start = this.#take(this.#int())
-    return this.#bytes.toString('utf8', start, this.#at)
+    const length = this.#int()
+    const start = this.#take(length)
+    if (length > PACKED_TEXT_BYTES_MAX)
+      throw new ProtocolError(
+        'LMQ_BAD_BODY',
+        `the packed registration has a text of ${length} bytes`
+      )
+    const text = this.#bytes.toString('utf8', start, this.#at)
+    const jsonAt = text.indexOf('{')
+    if (jsonAt >= 0) this.#valuesLeft -= measureJson(text.slice(jsonAt))
+    if (this.#valuesLeft >= 0) return text
+    throw new ProtocolError(
+      'LMQ_BAD_BODY',
+      `the packed registration has more than ${BODY_JSON.valuesMax} JSON values`
+    )
   }
 
   /** Skips `length` bytes, and returns the position of the first. */
@@ -172,7 +207,9 @@ class PackedReader {
 }
 
 function readTopic(line: string): TopicConfig {
-  const [topicName = '', read, write, perm, filterType, ...attributes] = line.split(' ')
+  const words = line.split(' ', 5)
+  const [topicName = '', read, write, perm, filterType] = words
+  const attributes = line.slice(words.join(' ').length + 1)
   const numbers = [Number(read), Number(write), Number(perm)]
   const known = topicFilterTypes.find(type => type === filterType)
   if (topicName === '' || known === undefined || !numbers.every(Number.isInteger))
@@ -189,6 +226,6 @@ function readTopic(line: string): TopicConfig {
     attributes:
       attributes.length === 0
         ? new Map()
-        : attributesForm.read(parseJson(attributes.join(' '), 'attributes'), 'attributes')
+        : attributesForm.read(parseJson(attributes, 'attributes'), 'attributes')
   })
 }

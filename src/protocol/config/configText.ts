@@ -1,4 +1,5 @@
 import { getProperties } from 'properties-file'
+import { ProtocolError } from '../errors.ts'
 
 /**
  * Formats the body of GET_BROKER_CONFIG and GET_NAMESRV_CONFIG: `key=value` lines without escapes,
@@ -26,10 +27,16 @@ export const ConfigBody = {
   decode: (body: Buffer | null): ReadonlyMap<string, string> => readConfigText(String(body ?? ''))
 }
 
+/** Largest request that changes settings. All of a broker's settings together take 30 KB. */
+export const SETTINGS_BYTES_MAX = 262_144
+
 /** Codec of a request that changes settings, which servers read as a properties file. */
 export const SettingsBody = {
   encode: ConfigBody.encode,
-  decode: (body: Buffer | null): ReadonlyMap<string, string> =>
+  decode(body: Buffer | null): ReadonlyMap<string, string> {
+    if (body !== null && body.length > SETTINGS_BYTES_MAX)
+      throw new ProtocolError('LMQ_BAD_BODY', `the settings exceed ${SETTINGS_BYTES_MAX} bytes`)
     // The parser of files keeps line numbers, and would enlarge the client's package.
-    new Map(Object.entries(getProperties(String(body ?? ''))))
+    return new Map(Object.entries(getProperties(String(body ?? ''))))
+  }
 }

@@ -2,7 +2,7 @@ import { ByteBlocks, UTF8_BYTES_PER_UNIT } from '../byteBlocks.ts'
 import { getInt16, getInt32, putInt16, putInt32 } from '../bytes.ts'
 import { ProtocolError } from '../errors.ts'
 import { names } from '../hot/names.ts'
-import type { RemotingCommand } from './command.ts'
+import { HEADER_FIELDS_MAX, type RemotingCommand } from './command.ts'
 
 /**
  * The ROCKETMQ binary header(`RocketMQSerializable`), big-endian:
@@ -42,7 +42,8 @@ export function readBinaryHeader(header: Buffer): Omit<RemotingCommand, 'body' |
 function readEntries(header: Buffer, from: number, end: number): Record<string, string> {
   const fields: Record<string, string> = {}
   let at = from
-  while (at < end) {
+  for (let count = 1; at < end; count++) {
+    if (count > HEADER_FIELDS_MAX) throw bad(`more than ${HEADER_FIELDS_MAX} fields`)
     const valueLengthAt = at + 2 + (at + 2 <= end ? getInt16(header, at) : 0)
     if (valueLengthAt < at + 2 || valueLengthAt + 4 > end)
       throw bad('a key of extFields runs past its end')

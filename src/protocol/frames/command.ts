@@ -89,3 +89,6 @@ export function response(
 export function isOneway(command: { flag: number }): boolean {
   return (command.flag & CommandFlag.oneway) !== 0
 }
+
+/** Maximum fields of a binary header, and values of a JSON header. Real ones have up to 50. */
+export const HEADER_FIELDS_MAX = 1_024

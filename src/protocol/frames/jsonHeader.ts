@@ -1,10 +1,16 @@
 import { ProtocolError } from '../errors.ts'
 import { parseLenientJson } from '../json/lenientJson.ts'
-import { isTooDeep, JSON_DEPTH_MAX } from '../json/value.ts'
-import type { RemotingCommand } from './command.ts'
+import { type JsonLimits, measureJson } from '../json/limits.ts'
+import { HEADER_FIELDS_MAX, type RemotingCommand } from './command.ts'
 import { languageCode, languageName } from './languageCodes.ts'
 
 type HeaderFields = Omit<RemotingCommand, 'body' | 'serializeType'>
+
+const LIMITS: JsonLimits = {
+  valuesMax: HEADER_FIELDS_MAX,
+  containersMax: HEADER_FIELDS_MAX,
+  keysMax: HEADER_FIELDS_MAX
+}
 
 /**
  * Reads a JSON header: keys in any order, unknown ones ignored, missing ones with RocketMQ's
@@ -37,12 +43,14 @@ export function writeJsonHeader(command: RemotingCommand): string {
 }
 
 function parseHeader(text: string): Record<string, unknown> {
+  measureJson(text, LIMITS, 'LMQ_BAD_FRAME')
   let value: unknown
   try {
     value = JSON.parse(text)
   } catch {
     // Some clients write unescaped control characters, which JSON forbids and fastjson reads.
-    value = parseLenientJson(text, 'LMQ_BAD_FRAME')
+    // No client writes back references, which could form a cycle or multiply a long string.
+    value = parseLenientJson(text, 'LMQ_BAD_FRAME', false)
   }
   if (typeof value !== 'object' || value === null || Array.isArray(value))
     throw new ProtocolError('LMQ_BAD_FRAME', 'the header is not a JSON object')
@@ -82,7 +90,5 @@ function hasOnlyTexts(fields: Record<string, unknown>): boolean {
 
 function textOf(value: unknown): string {
   if (typeof value !== 'object' || value === null) return String(value)
-  if (isTooDeep(value))
-    throw new ProtocolError('LMQ_BAD_FRAME', `a header with more than ${JSON_DEPTH_MAX} levels`)
   return JSON.stringify(value)
 }

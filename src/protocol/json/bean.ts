@@ -1,6 +1,7 @@
 import { compareText } from '../compareText.ts'
 import { ProtocolError } from '../errors.ts'
 import { parseLenientJson } from './lenientJson.ts'
+import { CLIENT_JSON, type JsonLimits, measureJson } from './limits.ts'
 import { absent, bad, type JsonCodec, type Of, type OptionalJsonCodec } from './schema.ts'
 import { type JsonObject, type JsonValue, ObjectKeyed } from './value.ts'
 
@@ -24,8 +25,8 @@ export interface Bean<T> extends JsonCodec<T> {
   of(input?: Partial<T>): T
   /** Encodes the body. */
   encode(value: T): Buffer
-  /** Throws ProtocolError LMQ_BAD_BODY, also if there is no body. */
-  decode(body: Buffer | string | null): T
+  /** Throws ProtocolError LMQ_BAD_BODY, also if there is no body or it exceeds the limits. */
+  decode(body: Buffer | string | null, limits?: JsonLimits): T
 }
 
 /** `wireNames` has the keys in JSON of those fields that are spelled otherwise there. */
@@ -71,8 +72,8 @@ export function bean<F extends FieldCodecs>(
     write,
     of: (input = {}) => ({ ...readFields({}, name), ...input }),
     encode: value => Buffer.from(write(value)),
-    decode: body => {
-      const value = parseJson(body, name)
+    decode: (body, limits) => {
+      const value = parseJson(body, name, limits)
       try {
         return read(value, '')
       } catch {
@@ -83,14 +84,24 @@ export function bean<F extends FieldCodecs>(
   }
 }
 
+/** Gives a body that any client may send the narrower limits `CLIENT_JSON`. */
+export function fromClients<T>(form: Bean<T>): Bean<T> {
+  return { ...form, decode: (body, limits = CLIENT_JSON) => form.decode(body, limits) }
+}
+
+/** An object with more keys is no misspelled bean, and is too costly to compare and copy. */
+const MISSPELLED_KEYS_MAX = 256
+
 /**
  * Returns the object with its fields named as in `keys`. Some clients, such as NewLife.RocketMQ for
  * .NET, spell them differently: RocketMQ ignores case, `_` and `-` (`smartMatch` in fastjson 1.2's
  * `JavaBeanDeserializer`). Exact names take precedence.
  */
 function withCanonicalKeys(keys: readonly string[], input: JsonObject): JsonObject {
+  const given = Object.keys(input)
+  if (given.length > MISSPELLED_KEYS_MAX) return input
   const others = new Map<string, string>()
-  for (const name of Object.keys(input)) if (!keys.includes(name)) others.set(plain(name), name)
+  for (const name of given) if (!keys.includes(name)) others.set(plain(name), name)
   if (others.size === 0) return input
   const found: JsonObject = { ...input }
   for (const key of keys) {
@@ -106,12 +117,17 @@ function plain(name: string): string {
 
 /**
  * Parses strict JSON with `JSON.parse`, and anything else that RocketMQ accepts with the lenient
- * parser.
+ * parser. The default `limits` are `BODY_JSON`.
  */
-export function parseJson(body: Buffer | string | null, name: string): JsonValue {
+export function parseJson(
+  body: Buffer | string | null,
+  name: string,
+  limits?: JsonLimits
+): JsonValue {
   if (body === null || body.length === 0)
     throw new ProtocolError('LMQ_BAD_BODY', `the body is missing, ${name} was expected`)
   const content = typeof body === 'string' ? body : body.toString('utf8')
+  measureJson(content, limits)
   if (content.includes('"$ref"')) return parseLenientJson(content)
   try {
     return JSON.parse(content) as JsonValue

@@ -1,6 +1,7 @@
 import { ProtocolError, type ProtocolErrorCode } from '../errors.ts'
+import { JSON_DEPTH_MAX } from './limits.ts'
 import { resolveReferences } from './references.ts'
-import { JSON_DEPTH_MAX, type JsonObject, type JsonValue, ObjectKeyed } from './value.ts'
+import { type JsonObject, type JsonValue, ObjectKeyed } from './value.ts'
 
 /**
  * Parses what fastjson, gson and Go clients write, which is not always JSON: bare numbers and bare
@@ -11,11 +12,12 @@ import { JSON_DEPTH_MAX, type JsonObject, type JsonValue, ObjectKeyed } from './
 /** Throws ProtocolError with `code` and the position of the error. */
 export function parseLenientJson(
   text: string,
-  code: ProtocolErrorCode = 'LMQ_BAD_BODY'
+  code: ProtocolErrorCode = 'LMQ_BAD_BODY',
+  resolvesReferences = true
 ): JsonValue {
   const parser = new Parser(text, code)
   const value = parser.document()
-  return parser.sawReference ? resolveReferences(value) : value
+  return parser.sawReference && resolvesReferences ? resolveReferences(value) : value
 }
 
 /** An object without a prototype. V8 reads `Object.create(null)` more slowly. */
@@ -26,6 +28,9 @@ delete (Plain.prototype as { constructor?: unknown }).constructor
 /** Text of a string up to its end or an escape. */
 const PART = { '"': /[^"\\]*/y, "'": /[^'\\]*/y } as const
 type Quote = keyof typeof PART
+
+/** Each escape takes memory until its string is complete, and `measureJson` does not count them. */
+const ESCAPES_MAX = 500_000
 
 const ESCAPES: Readonly<Record<string, string>> = {
   n: '\n',
@@ -42,6 +47,7 @@ class Parser {
   readonly #text: string
   readonly #code: ProtocolErrorCode
   #at = 0
+  #escapes = 0
 
   constructor(text: string, code: ProtocolErrorCode) {
     this.#text = text
@@ -146,6 +152,7 @@ class Parser {
 
   /** Reads an escape. The position is then that of its last character. */
   #escape(): string {
+    if (++this.#escapes > ESCAPES_MAX) throw this.#bad(`more than ${ESCAPES_MAX} escapes`)
     const character = this.#text[++this.#at]
     if (character === undefined) throw this.#bad('an unterminated string')
     if (character === 'u') return this.#unit(4)

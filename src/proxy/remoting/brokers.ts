@@ -11,6 +11,7 @@ import {
   topicIn
 } from '../../protocol/index.ts'
 import type { Connection, RemotingClient } from '../../remoting/index.ts'
+import { brokerOfLocks } from './bodyPeeks.ts'
 
 /** How long the leaders are cached, ms. */
 const TTL_MS = 1_000
@@ -49,7 +50,7 @@ export class Brokers {
     const declaration = declarations.get(request.code)
     const named =
       declaration?.body === LockBatchRequestBody
-        ? LockBatchRequestBody.decode(request.body).mqSet[0]?.brokerName
+        ? brokerOfLocks(request.body)
         : (fieldText(request, 'bname') ?? fieldText(request, 'n'))
     // Another group must not handle the request for one that is down.
     if (named && !isLogicalBrokerName(named)) return named

@@ -1,5 +1,6 @@
 import { reasonOf } from '../../../platform/index.ts'
 import {
+  measureJson,
   type RaftMemberInfo,
   RaftResponseBody,
   type RemotingCommand,
@@ -184,6 +185,7 @@ export const raftAdminHandlers: Handlers<MemberContext> = {
 
   async RAFT_LACKING_ENTRIES({ body }, _caller, { store }) {
     try {
+      measureJson(String(body))
       const ranges = await store.raft.log.lost.lacking(JSON.parse(String(body)) as LostRange[])
       return success(Buffer.from(JSON.stringify(ranges)))
     } catch (error) {
