@@ -134,7 +134,12 @@ function entryPointTypes(names, moved) {
 function joinClient() {
   return inFolder('client', ownManifest('client', ['admin', 'rocketmq']), async folder => {
     const define = { BUNDLED_VERSION: JSON.stringify(version) }
-    const options = { define, logOverride: { 'empty-import-meta': 'silent' } }
+    // Only a broker's log appends to files with direct writes.
+    const plugins = [
+      replacing('direct', /\/directFile\.js$/, () => 'module.exports = {}'),
+      ...PLUGINS
+    ]
+    const options = { define, plugins, logOverride: { 'empty-import-meta': 'silent' } }
     await joinModule(`${folder}/bundle`, `${CLIENT_SOURCE}/bundle`, options)
     for (const [file, module] of Object.entries(CLIENT_FILES)) {
       const values = await valuesOf(`build/${CLIENT_SOURCE}/${module}.js`)
