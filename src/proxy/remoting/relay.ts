@@ -5,7 +5,6 @@ import {
   accessKeyOf,
   type Credentials,
   declarations,
-  HeartbeatData,
   hostText,
   isOneway,
   isSignedWith,
@@ -20,6 +19,7 @@ import {
 } from '../../protocol/index.ts'
 import type { Connection } from '../../remoting/index.ts'
 import { enforcementFieldsOf, type ProxySettings } from '../settings.ts'
+import { omitsSubscriptions } from './bodyPeeks.ts'
 import type { Brokers } from './brokers.ts'
 
 /** Longest time that a client may long-poll a broker, plus a margin, ms. */
@@ -88,7 +88,7 @@ export class BrokerRelay {
         : { ...original, extFields: { ...original.extFields, ...enforcementFields } }
     const declaration = declarations.get(request.code)
     try {
-      if (request.code === RequestCode.HEART_BEAT && !HeartbeatData.decode(request.body).withoutSub)
+      if (request.code === RequestCode.HEART_BEAT && !omitsSubscriptions(request.body))
         this.#heartbeat = { ...request, body: Buffer.from(request.body ?? '') }
       if (declaration?.everyGroup) return await this.#toAll(request)
       if (declaration?.anyGroup) return await this.#toAny(request)
