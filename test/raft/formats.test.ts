@@ -164,9 +164,9 @@ testFormat('a configuration', {
   values: fc
     .record({
       version: uint53,
-      clusterId: text,
+      clusterId: name,
       count: lengths(64),
-      address: text,
+      address: texts(127),
       priority: int32
     })
     .map(({ count, address, priority, ...rest }) => ({
