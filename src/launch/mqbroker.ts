@@ -12,7 +12,12 @@ import {
 import type { ProxyServer } from '../proxy/index.ts'
 import { storeNames } from '../store/index.ts'
 import { openBrokerConfig } from './startup/brokerConfig.ts'
-import { openLogging, readEnvironment, serverPlatform } from './startup/environment.ts'
+import {
+  openLogging,
+  readEnvironment,
+  serverPlatform,
+  tlsOfEnvironment
+} from './startup/environment.ts'
 import { exemptMembers } from './startup/exemptMembers.ts'
 import { reportFallbackBrokers } from './startup/fallbackBrokers.ts'
 import { main, STOP_LIMIT_MS, serve } from './startup/lifetime.ts'
@@ -21,6 +26,7 @@ import { startMetrics } from './startup/metricsStart.ts'
 import { startProbes } from './startup/probeStart.ts'
 import { programOptions } from './startup/programOptions.ts'
 import { assertPortsFree, recordSettingOrigin } from './startup/settingOrigins.ts'
+import { assertBrokerIsVerifiable } from './startup/tlsTrust.ts'
 
 /** RocketMQ's exit statuses: -3 for a rejected start, -1 for a later failure. */
 const START_FAILED = 253
@@ -74,6 +80,7 @@ await main(async () => {
     for (const key of IMPORTANT_KEYS) console.log(`${key}=${config.values[key]}`)
     return
   }
+  await assertBrokerIsVerifiable(tlsOfEnvironment(), config.settings.publicHost)
   const kind = config.settings.tiered === null ? 'broker' : 'tieredBroker'
   manageMemory(platform.host, [kind, ...servers.slice(1)], logger)
   releaseExecutablePagesLater()

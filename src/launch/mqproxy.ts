@@ -6,6 +6,7 @@ import { main, serve } from './startup/lifetime.ts'
 import { manageMemory, withMemoryPart } from './startup/memory.ts'
 import { programOptions } from './startup/programOptions.ts'
 import { modeOfFile, openProxy } from './startup/proxyStart.ts'
+import { assertTrustIsChosen } from './startup/tlsTrust.ts'
 
 /** RocketMQ's exit status for a failed start, -1. */
 const START_FAILED = 255
@@ -46,6 +47,7 @@ await main(async () => {
   const logging = openLogging(environment)
   const logger = logging.logger('proxy')
   const platform = withMemoryPart(await serverPlatform(logger), 'proxy')
+  assertTrustIsChosen(platform.tls)
   manageMemory(platform.host, ['proxy'], logger)
   const { clock } = platform
   await serve({ clock, logging, logger, failureStatus: START_FAILED }, async () => {

@@ -33,7 +33,8 @@ t.test('TLS is set up as with RocketMQ', async t => {
       'tls.server.keyPassword=secret\ntls.server.authClient=true\ntls.server.trustCertPath=/ca\n' +
       'tls.server.need.client.auth=require\ntls.client.trustCertPath=/ca2\ntls.client.authServer=true\n'
   })
-  t.strictSame(readTlsSettings({}), TLS_DEFAULTS)
+  const client = { ...TLS_DEFAULTS.client, verifiesPeer: true }
+  t.strictSame(readTlsSettings({}), { ...TLS_DEFAULTS, client, verifiesByDefault: true })
   t.match(read({ 'tls.server.mode': 'enforcing' }), { mode: 'enforcing', connects: true })
   t.match(read({ 'tls.enable': 'TRUE' }, 'JAVA_OPT'), { mode: 'permissive', connects: true })
   t.strictSame(
@@ -50,7 +51,8 @@ t.test('TLS is set up as with RocketMQ', async t => {
         verifiesPeer: true
       },
       connects: false,
-      client: { ...TLS_DEFAULTS.client, trustCertPath: '/ca2', verifiesPeer: true }
+      client: { ...TLS_DEFAULTS.client, trustCertPath: '/ca2', verifiesPeer: true },
+      verifiesByDefault: false
     },
     'what the file says wins, and the mode is none of its things'
   )

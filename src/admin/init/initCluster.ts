@@ -241,7 +241,9 @@ class Certificates {
     const [pair, trusted] = [await draft.pair(COMPANY), await draft.need(TRUSTED)]
     try {
       for (const host of checkCertificate(pair, trusted, hosts))
-        draft.warnings.push(`The certificate does not name ${host}: some clients will reject it.`)
+        draft.warnings.push(
+          `The certificate does not name ${host}: some clients will reject it. Under a public authority, its broker does not start.`
+        )
     } catch (error) {
       const steps = this.#isNewCluster
         ? ''

@@ -14,6 +14,7 @@ import { main, serve } from './lifetime.ts'
 import { manageMemory, withMemoryPart } from './memory.ts'
 import { programOptions } from './programOptions.ts'
 import { assertPortsFree } from './settingOrigins.ts'
+import { assertTrustIsChosen } from './tlsTrust.ts'
 
 const START_FAILED = 255
 
@@ -63,6 +64,7 @@ export async function runGateway<Settings extends { namesrvAddr?: string | undef
     const logging = openLogging(environment)
     const logger = logging.logger(program.protocol.toLowerCase())
     const platform = withMemoryPart(await serverPlatform(logger), 'gateway')
+    assertTrustIsChosen(platform.tls)
     manageMemory(platform.host, ['gateway'], logger)
     await loadZstd()
     const { clock, disk, network } = platform

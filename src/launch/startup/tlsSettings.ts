@@ -33,8 +33,7 @@ const OWN_FILE = 'conf/tls.conf'
 const STRICT: readonly [string, string][] = [
   ['tls.server.mode', 'enforcing'],
   ['tls.enable', 'true'],
-  ['tls.test.mode.enable', 'false'],
-  ['tls.client.authServer', 'true']
+  ['tls.test.mode.enable', 'false']
 ]
 
 const fileKey = (doc: string) => protecting(pathKey('', 'start', doc))
@@ -70,7 +69,7 @@ export const tlsKeys = {
   'tls.client.keyPath': fileKey('Key for outgoing connections.'),
   'tls.client.keyPassword': passwordKey('start', 'Password of that key.'),
   'tls.client.certPath': fileKey('Certificate for outgoing connections.'),
-  'tls.client.authServer': switchKey(false, 'Verify the certificates of servers.'),
+  'tls.client.authServer': switchKey(true, 'Verify the certificates of servers.'),
   'tls.client.trustCertPath': fileKey('Authorities of the servers.')
 } as const satisfies Keys
 
@@ -90,10 +89,10 @@ export function readTlsSettings(env: Record<string, string | undefined>): TlsSet
     if (!NOT_IN_FILE.has(key)) entries.set(key, value)
   const parsed = parseKeys(entries, tlsKeys)
   const { values, given } = parsed
-  const client = filesOf(parsed, 'client', values['tls.client.authServer'])
-  // Servers do not verify names, so any certificate of a public authority would pass.
-  if (own !== null && client.verifiesPeer && client.trustCertPath === null)
-    throw new Error(`${home}/${OWN_FILE}: set tls.client.trustCertPath to the servers' authority`)
+  // RocketMQ verifies no server by default. Here that takes one of its two keys which say so.
+  const authServer = given('tls.client.authServer')
+  const verifiesByDefault = authServer === undefined && given('tls.test.mode.enable') !== true
+  const client = filesOf(parsed, 'client', authServer ?? verifiesByDefault)
   const mode = values['tls.server.mode']
   return {
     mode,
@@ -102,7 +101,8 @@ export function readTlsSettings(env: Record<string, string | undefined>): TlsSet
     server: filesOf(parsed, 'server', values['tls.server.authClient']),
     // Otherwise a broker could not reach its name servers or the other brokers.
     connects: given('tls.enable') ?? mode === 'enforcing',
-    client
+    client,
+    verifiesByDefault
   }
 }
 

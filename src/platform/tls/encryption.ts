@@ -1,4 +1,3 @@
-import { X509Certificate } from 'node:crypto'
 import { isIP, type Socket } from 'node:net'
 import type {
   DetailedPeerCertificate,
@@ -11,8 +10,7 @@ import { type Logger, silentLogger } from '../logger.ts'
 import { handleOf, NewestFirst } from '../sockets/acceptQueue.ts'
 import { inheritClient } from '../sockets/proxyProtocol.ts'
 import { hasPeerLeft } from '../sockets/tcpInfo.ts'
-import { PEM } from './memberCertificates.ts'
-import { chainOf, explainDistrust, NameRule } from './serverTrust.ts'
+import { chainOf, explainDistrust, NameRule, withoutBrackets } from './serverTrust.ts'
 import type { TlsSettings } from './tls.ts'
 import { FileIdentity, SelfSignedIdentity, type TlsIdentity } from './tlsIdentity.ts'
 import { VerifiedPeers } from './verifiedPeers.ts'
@@ -53,27 +51,6 @@ export async function checkTls(
   side: 'server' | 'client' = 'server'
 ): Promise<SecureContextOptions> {
   return settings.testMode ? {} : await new FileIdentity(settings, side, silentLogger).current()
-}
-
-/**
- * Resolves to whether a client with these settings would reject the server with these settings at
- * `host`, because of the name. Unusable files are reported elsewhere, and count as false.
- */
-export async function certificateLacksName(settings: TlsSettings, host: string): Promise<boolean> {
-  const files = await Promise.all([checkTls(settings), checkTls(settings, 'client')]).catch(
-    () => null
-  )
-  const chain = (String(files?.[0].cert).match(PEM) ?? []).map(pem => new X509Certificate(pem))
-  if (files === null || chain[0] === undefined) return false
-  nodeTls ??= await import('node:tls')
-  return (
-    new NameRule(files[1].ca?.toString(), nodeTls.rootCertificates).needsName(chain) &&
-    nodeTls.checkServerIdentity(withoutBrackets(host), chain[0].toLegacyObject()) !== undefined
-  )
-}
-
-function withoutBrackets(host: string): string {
-  return host.replace(/^\[|\]$/g, '')
 }
 
 /**

@@ -7,13 +7,13 @@ import { isIP } from 'node:net'
 import { join } from 'node:path'
 import type { Disk } from '../disk.ts'
 import type { KeyAndCertificate } from './certificate.ts'
+import { NameRule, PEM, withoutBrackets } from './serverTrust.ts'
 
 const AUTHORITY_DAYS = 3650
 /** Apple accepts at most 825 days, and a certificate begins one day before it is issued. */
 const ISSUED_DAYS = 824
 const DAY_MS = 86_400_000
 const SECRET_MODE = 0o600
-export const PEM = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----\n?/g
 
 export interface MemberCertificates {
   /** Whether the authority is new; its certificate must reach all members first. */
@@ -81,6 +81,22 @@ export function checkCertificate(
     link = next
   }
   return hosts.filter(host => !(isIP(host) === 0 ? own.checkHost(host) : own.checkIP(host)))
+}
+
+/**
+ * Resolves to whether a client would reject a server at `host` because of the names in its
+ * certificate. Both are PEM texts; `trusted` is undefined for the authorities of Node.js.
+ */
+export async function certificateLacksName(
+  cert: string,
+  trusted: string | undefined,
+  host: string
+): Promise<boolean> {
+  const { checkServerIdentity, rootCertificates } = await import('node:tls')
+  const chain = (cert.match(PEM) ?? []).map(pem => new X509Certificate(pem))
+  if (chain[0] === undefined || !new NameRule(trusted, rootCertificates).needsName(chain))
+    return false
+  return checkServerIdentity(withoutBrackets(host), chain[0].toLegacyObject()) !== undefined
 }
 
 /**

@@ -1,8 +1,8 @@
 /** Decides whether a server's certificate must name the server, and explains a rejection. */
 import { X509Certificate } from 'node:crypto'
 import type { DetailedPeerCertificate } from 'node:tls'
-import { PEM } from './memberCertificates.ts'
 
+export const PEM = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----\n?/g
 /** Code of the error for a trusted certificate that names other hosts. It is that of Node.js. */
 const WRONG_NAME = 'ERR_TLS_CERT_ALTNAME_INVALID'
 /** Maximum number of authorities between a certificate and its root. */
@@ -42,6 +42,11 @@ export class NameRule {
     }
     return true
   }
+}
+
+/** Returns a host as certificates name it, which is without the brackets of an IPv6 address. */
+export function withoutBrackets(host: string): string {
+  return host.replace(/^\[|\]$/g, '')
 }
 
 /** Returns a peer's certificate, followed by its issuers. */

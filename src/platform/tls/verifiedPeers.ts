@@ -1,6 +1,6 @@
 import { X509Certificate } from 'node:crypto'
 import type { SecureContextOptions, TLSSocket } from 'node:tls'
-import { PEM } from './memberCertificates.ts'
+import { PEM } from './serverTrust.ts'
 import type { TlsIdentity } from './tlsIdentity.ts'
 
 const CHECK_INTERVAL_MS = 1_000
