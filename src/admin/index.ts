@@ -5,6 +5,7 @@ export { type Command, type CommandContext, command, emitted } from './cli/comma
 export { lacksAccount, readToolCredentials } from './cli/credentials.ts'
 export { type Diagnosis, diagnose, type Need } from './cli/diagnosis.ts'
 export { CommandError, nullOn, nullOnClientError, UsageError } from './cli/errors.ts'
+export { readSecret } from './cli/input.ts'
 export type { CommandIo, ToolCredentials } from './cli/io.ts'
 export {
   argument,

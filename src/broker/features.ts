@@ -12,6 +12,7 @@ import { type Feature, requests } from './core/feature.ts'
 import type { CoreBroker } from './coreBroker.ts'
 import { AccountsLease } from './features/accounts/accountsLease.ts'
 import type { BrokerAudit } from './features/accounts/audit/index.ts'
+import { backupSecrets } from './features/accounts/backups/index.ts'
 import { KeyActivation, secretRenewals, secretsStatus } from './features/accounts/rotation/index.ts'
 import { steeredSends } from './features/accounts/steering.ts'
 import { assignmentHandlers, requestModeKind } from './features/assignment/index.ts'
@@ -122,6 +123,7 @@ export function createFeatures(broker: Whole, fail: (reason: string) => void): F
     broker.memberSecrets,
     secretRenewals(broker),
     secretsStatus(broker),
+    backupSecrets(broker),
     // cluster
     metadataExchange(broker),
     clusterSettings(broker),

@@ -15,6 +15,11 @@ export type { LeaderTerm } from './core/leaderTerm.ts'
 export { ensureKeys, memberKeyOf } from './core/members/keys.ts'
 export { storedMessages } from './core/storedMessages.ts'
 export { userCommands } from './features/accounts/auth/index.ts'
+export {
+  BACKUP_NAMESPACES,
+  openBackupSecrets,
+  writeRestoredSecrets
+} from './features/accounts/backups/index.ts'
 export { jobCount } from './features/cron/jobTable.ts'
 export type { CopyStatus, MemberQuery, StepResult } from './features/migration/copiedMaster.ts'
 export * from './features/migration/migration.ts'

@@ -32,20 +32,10 @@ export function openBroker(
 ): Promise<Broker> {
   return openWith(config, machine, logger, options, async given => {
     const { platform, client, address, settings } = given
-    const { values } = config
     const migrates = settings.rocketmqMasters.length > 0
     if (migrates && options.openMigration === undefined)
       throw new Error('rocketmqMaster needs a broker that bin/mqbroker starts')
-    // As RocketMQ 5.3.3, which knows only users: files from 4.x may have both keys.
-    const access =
-      values.aclEnable && !values.authenticationEnabled
-        ? await AccessControl.open(platform, {
-            logger,
-            home: values.rocketmqHome,
-            mainFile: values.aclPlainFile.replace(/^\/+/, ''),
-            marksPath: `${settings.rootDirectory}/aclChanges.json`
-          })
-        : null
+    const access = await AccessControl.ofBroker(platform, config, logger)
     const opening = { ...given, openState: options.adapters?.openState }
     const siteFile = await SiteFile.open(opening, address)
     const { follows } = siteFile.content

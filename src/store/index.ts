@@ -16,8 +16,16 @@ export { LAST_BACKUP } from './append/topicChanges.ts'
 export type { Applied, Interest } from './applied.ts'
 export type { BackupSource } from './backup/backupCopy.ts'
 export { type BackupTarget, folderTarget } from './backup/backupTarget.ts'
+export { type BackupValues, readBackupValues } from './backup/backupValues.ts'
 export { planBackupRestore, restoreBackup } from './backup/restoreBackup.ts'
 export { type BackupOptions, takeBackup } from './backup/takeBackup.ts'
+export {
+  BACKUP_SECRETS,
+  ENCRYPTED_PREFIX,
+  isRedacted,
+  redactRange,
+  SECRET_NAMESPACES
+} from './checkpoint/redaction.ts'
 export { PUT_LATENCY_BUCKETS } from './counters.ts'
 export {
   type KeyValueChange,

@@ -16,6 +16,7 @@ import { failureOf } from './append/failures.ts'
 import { beginDueEpoch } from './append/forkStart.ts'
 import { OffsetCommits } from './append/offsetCommits.ts'
 import { Checkpoints } from './checkpoint/checkpoint.ts'
+import { redactRecord } from './checkpoint/redaction.ts'
 import { DERIVED_NAMES } from './checkpoint/restore.ts'
 import { dumpState } from './checkpoint/stateDump.ts'
 import { FeatureLevel } from './featureLevel.ts'
@@ -228,7 +229,7 @@ export class OpenedStore implements StateMachine {
           term === this.node.term
             ? this.appender.execute(command)
             : Promise.reject(failureOf('notLeader', this.node.leaderId)),
-        saveState: path => this.saveState(path)
+        saveState: path => this.saveState(path, false, true)
       }) ?? null
     this.writeOffs = new WriteOffs({ ...shared, lookups, checkpoints, tiered: this.#tiered })
     this.retention = new Retention(
@@ -341,7 +342,7 @@ export class OpenedStore implements StateMachine {
     await this.#checkpoints.sync()
   }
 
-  async saveState(path: string, isUrgent = false): Promise<SavedState> {
+  async saveState(path: string, isUrgent = false, forBackup = false): Promise<SavedState> {
     // Callers retry, and must not dump the whole state each time only to be rejected.
     if (this.integrity.damage !== null) await this.integrity.verify()
     // A checkpoint syncs the file of every active queue, which takes long on a slow disk.
@@ -349,7 +350,7 @@ export class OpenedStore implements StateMachine {
     if (!isUrgent || !hasState) await this.#checkpoints.sync()
     const { platform, state } = this.#parts
     try {
-      return await dumpState(platform.disk, state, path)
+      return await dumpState(platform.disk, state, path, forBackup ? redactRecord : undefined)
     } finally {
       // The dump gets a new checksum, which would hide any damage of the records that it has read.
       await this.integrity.verify()

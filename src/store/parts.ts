@@ -29,6 +29,7 @@ export {
 } from './backup/backupPoints.ts'
 export * from './backup/sortedWindow.ts'
 export * from './backup/verify.ts'
+export { redactEntry } from './checkpoint/redaction.ts'
 export { encodeNumber } from './database/tablesCodec.ts'
 export { isEpochOffset } from './epochs/epochs.ts'
 export { feedsLightQueues } from './features/lite/lightQueue.ts'

@@ -27,6 +27,7 @@ export const OWN_NAMES: ReadonlySet<string> = new Set([
   'auditPosition.json',
   'identity.json',
   'identity.json.tmp',
+  'restoredSecrets.json',
   'slaveOffsets.json',
   'sites.json'
 ])

@@ -2,6 +2,7 @@
 import { crc32 } from 'node:zlib'
 import { type Clock, endOfTick } from '../platform/index.ts'
 import { type Entry, encodeBlank, type LogReader } from '../raft/index.ts'
+import { redactEntry } from '../store/parts.ts'
 import { BLOCK_BYTES, PART_BYTES, type PartChecksums, type Range, sliceAt } from './layout.ts'
 
 /** Small, because the entries are verified and copied in one event loop tick. */
@@ -61,7 +62,7 @@ export async function* partsOf(
       if (entry.index !== index || entry.position !== position)
         throw new Error(`entry ${index} is not at ${position} of the log`)
       visit(entry)
-      yield* add(entry.bytes, position)
+      yield* add(redactEntry(entry).bytes, position)
       index += 1
     }
     await endOfTick(clock)

@@ -53,5 +53,12 @@ export const securityCodes: LogCodes = {
       'This member has not been up to date with a leader for `accountsLeaseMillis`, or since its start, so it may have missed a revocation. It still responds to operators.',
     remedy:
       'Find the cause with `mqadmin raftStatus`. To let it serve by its old accounts meanwhile, restart it with `accountsLeaseMillis=0`.'
+  },
+  LMQ3597: {
+    level: 'warn',
+    summary:
+      'The uploads of tiered storage have no passwords, or a weak password encrypts them. Messages are not affected.',
+    remedy:
+      'Follow the reason in the message: give each super user a long password, or set `secretsKeyPath`.'
   }
 }

@@ -212,15 +212,16 @@ export class BrokerAdmin extends AdminPart {
 
   /**
    * RAFT_MAKE_BACKUP: takes a snapshot of everything that this node has applied. Resolves to its
-   * manifest, for `mqadmin backup`, and the store time after it, ms since 1970.
+   * manifest, for `mqadmin backup`, the store time after it, ms since 1970, and a warning about
+   * its passwords, which is usually empty.
    *
    * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
    *   `TIMEOUT` if it does not respond.
    */
-  async makeBackup(broker: string): Promise<{ manifest: Buffer; timeMs: number }> {
+  async makeBackup(broker: string): Promise<{ manifest: Buffer; timeMs: number; warning: string }> {
     const response = await this.caller.request(broker, RequestCode.RAFT_MAKE_BACKUP, {}, SLOW_CALL)
     const timeMs = Number(response.header.storeTime)
-    return { manifest: response.body ?? Buffer.alloc(0), timeMs }
+    return { manifest: response.body ?? Buffer.alloc(0), timeMs, warning: response.remark ?? '' }
   }
 
   /**

@@ -21,6 +21,7 @@ import { Admin, anyAddress } from '../../client/index.ts'
 import { keepingOwner, reasonOf } from '../../platform/index.ts'
 import { hostText, ResponseCode } from '../../protocol/index.ts'
 import type { BackupOptions, BackupSource, BackupTarget } from '../../store/index.ts'
+import { openSecrets } from './backupPasswords.ts'
 import { mib } from './migrateText.ts'
 import {
   assertConfirmed,
@@ -129,6 +130,7 @@ async function backUp(
     async make() {
       const backup = await brokers.makeBackup(broker)
       createdMs = backup.timeMs
+      if (backup.warning !== '') context.warn(`${group}: ${backup.warning}`)
       return backup
     },
     read: (snapshotId, name, offset, length) =>
@@ -175,6 +177,14 @@ export const restore = command({
       'with -i: size of the group. The broker accepts no writes until a majority of members have joined (default: it waits 30 s for one)',
       integer
     ),
+    passwordFile: value(
+      '',
+      "file with a super user's password at the time of the backup, if the configuration file has none; - reads standard input"
+    ),
+    withoutPasswords: flag(
+      '',
+      'Restore although passwords cannot be decrypted. Their users are lost, but no message is.'
+    ),
     force: flag('f', 'Restore although the name servers list a running leader of this brokerName.'),
     confirm: flag('y', 'Proceed. Default: only report what would be done.')
   },
@@ -214,14 +224,16 @@ export const restore = command({
       hasOlderInBucket: sourceFolder.includes('/') && plan.manifest.start.index > 0,
       isBucketConfigured: isTieredSource
     }
+    const secrets = await openSecrets(context, { target, plan, config }, options)
     assertConfirmed(options)
-    const { recordRestore } = await import('../../broker/index.ts')
+    const { recordRestore, writeRestoredSecrets } = await import('../../broker/index.ts')
     const isProvisional = ifNeeded && settings.part === 'member'
     await keepingOwner(directory, true, async () => {
       await recordRestore(platform.disk, directory, {
         restoredIndex: isProvisional ? plan.manifest.index : 0,
         restoredMembers: options.members ?? (settings.joins || peers.length > 1 ? 0 : 1)
       })
+      await writeRestoredSecrets(platform.disk, directory, secrets)
       await restoreBackup({
         platform,
         logger: stderrLogger(context),

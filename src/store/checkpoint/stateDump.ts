@@ -80,11 +80,13 @@ class Output {
 
 /**
  * Writes the dump. Rejects if there is no checkpoint yet, or if its queues lag behind its tables.
+ * `replace` returns what is written for a record.
  */
 export async function dumpState(
   disk: Disk,
   state: KeyValueStore,
-  path: string
+  path: string,
+  replace: (key: Buffer, value: Buffer) => Buffer = (_, value) => value
 ): Promise<SavedState> {
   await disk.remove(path)
   const file = await disk.open(path, { create: true })
@@ -98,9 +100,10 @@ export async function dumpState(
     let records = 0
     // One iteration sees a consistent snapshot of the database, whatever is written meanwhile.
     for await (const block of state.entries(FIRST_KEY, LAST_KEY)) {
-      for (const [key, value] of block) {
+      for (const [key, stored] of block) {
         const kind = String.fromCharCode(key[0]!)
         if (NODE_LOCAL_KINDS.has(kind)) continue
+        const value = replace(key, stored)
         if (kind === RecordKind.meta) meta = decodeMeta(value)
         const lengths = Buffer.alloc(LENGTHS_BYTES)
         lengths.writeUInt32BE(key.length, 0)

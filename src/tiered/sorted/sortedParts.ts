@@ -7,6 +7,7 @@ import {
   queueKey,
   REST_KEY,
   ROW_BYTES,
+  redactEntry,
   SORTED_BLOCK_BYTES,
   StoredMessageView,
   topicSeed,
@@ -173,7 +174,7 @@ class WindowSorter {
       const entries = await this.#host.log.readEntries(next, READ_BYTES)
       if (entries[0]?.index !== next) throw new Error(`the log has no entry ${next}`)
       next += entries.length
-      for (const { index, position, bytes } of entries) {
+      for (const { index, position, bytes } of entries.map(redactEntry)) {
         const end = position + bytes.length
         scatter(bytes, position)
         if (end >= window.end) return targets

@@ -1,8 +1,11 @@
 import type { Random } from '../../../platform/index.ts'
+import { isRedacted } from '../../../store/index.ts'
 import type { LeaderTerm } from '../leaderTerm.ts'
 import type { Secrets } from '../secrets/index.ts'
 
 const KEY = 'memberKey'
+/** The key's name among the secrets that a restore replaces. */
+export const MEMBER_KEY_PATH = `broker/${KEY}`
 const KEY_BYTES = 24
 /** Time for which a replaced key is accepted, so that members and supervisors can switch, ms. */
 export const KEY_OVERLAP_MS = 10_000
@@ -45,7 +48,10 @@ export async function ensureKeys(
   const isNewGroup = secrets.stored('broker').size === 0
   // No secret of a new group is ever stored in clear.
   if (isNewGroup && keyId !== undefined) await secrets.activate(term, keyId)
-  if (!secrets.stored('broker').has(KEY)) await secrets.put(term, 'broker', KEY, newKey(random))
+  const stored = secrets.stored('broker').get(KEY)
+  // Only the member that was restored has the replacement of a key that its backup lacked.
+  const isMissing = stored === undefined || (isRedacted(stored) && memberKeyOf(secrets) === '')
+  if (isMissing) await secrets.put(term, 'broker', KEY, newKey(random))
 }
 
 /** Replaces the key. Rejects like `LeaderTerm.execute`. */
@@ -61,6 +67,7 @@ export async function renewKeys(term: LeaderTerm, secrets: Secrets, random: Rand
   await secrets.put(term, 'broker', KEY, newKey(random))
 }
 
-function newKey(random: Random): string {
+/** Returns a random key for the members. */
+export function newKey(random: Random): string {
   return random.bytes(KEY_BYTES).toString('hex')
 }

@@ -1,5 +1,6 @@
 import { createCipheriv, createDecipheriv, createHmac } from 'node:crypto'
 import { type Disk, type Random, reasonOf } from '../../../platform/index.ts'
+import { ENCRYPTED_PREFIX } from '../../../store/index.ts'
 
 /** A key must have at least this many characters; `openssl rand -base64 32` prints 44. */
 const KEY_CHARACTERS_MIN = 32
@@ -7,10 +8,8 @@ const ID_CHARACTERS = 12
 const CIPHER = 'aes-256-gcm'
 const IV_BYTES = 12
 const TAG_BYTES = 16
-/**
- * Begins an encrypted value, as no JSON, YAML or hexadecimal text does: `@aes1:<key id>:<data>`.
- */
-const PREFIX = '@aes1:'
+/** An encrypted value is `@aes1:<key id>:<data>`. */
+const PREFIX = ENCRYPTED_PREFIX
 
 /** The content of `secretsKeyPath`. */
 export interface KeyFile {

@@ -1,10 +1,17 @@
 import { BoundedMap, Mutex, type Random } from '../../../platform/index.ts'
-import { CLUSTER, type PutValue, type Store, TEXT_VALUES, ValueMap } from '../../../store/index.ts'
+import {
+  BACKUP_SECRETS,
+  CLUSTER,
+  isRedacted,
+  SECRET_NAMESPACES as NAMESPACES,
+  type PutValue,
+  type Store,
+  TEXT_VALUES,
+  ValueMap
+} from '../../../store/index.ts'
 import type { LeaderTerm } from '../leaderTerm.ts'
 import { decrypt, encrypt, type KeyFile, keyIdOf } from './keyFile.ts'
 
-/** The namespaces of the log's values that contain secrets. */
-const NAMESPACES = ['broker', 'retiredMemberKeys', 'authUsers', 'authOldPasswords', 'acl'] as const
 export type SecretNamespace = (typeof NAMESPACES)[number]
 
 const MAPS = new Map(NAMESPACES.map(name => [name, new ValueMap(name, TEXT_VALUES)]))
@@ -12,6 +19,8 @@ const MAPS = new Map(NAMESPACES.map(name => [name, new ValueMap(name, TEXT_VALUE
 const ENCRYPTION = new ValueMap('secretsKey', TEXT_VALUES)
 const ACTIVE = 'active'
 const DECRYPTED_MAX = 1_000
+const SALT = new ValueMap(BACKUP_SECRETS, TEXT_VALUES)
+const SALT_BYTES = 16
 
 /** Returns the command that stores a secret in a new log, which has no active key yet. */
 export function clearSecret(namespace: SecretNamespace, name: string, text: string): PutValue {
@@ -20,11 +29,15 @@ export function clearSecret(namespace: SecretNamespace, name: string, text: stri
 
 /**
  * The secrets in the log. They are encrypted once the group has activated a key of
- * `secretsKeyPath`, so that neither stores nor backups reveal them. They cannot be hashed, because
- * RocketMQ's signatures need the password itself.
+ * `secretsKeyPath`, so that stores do not reveal them. Otherwise backups get them redacted, with
+ * encrypted copies. They cannot be hashed, because RocketMQ's signatures need the password itself.
  */
 export class Secrets {
   readonly store: Store
+  /** The replacements of redacted secrets that a restore has left, by `<namespace>/<name>`. */
+  restored: ReadonlyMap<string, string> | null = null
+  /** Called after each attempt of this member to write secrets. */
+  onWritten: () => void = () => {}
   readonly #random: Random
   #file: KeyFile
   /** Every key since the start, so that a mistaken edit of the file locks nobody out. */
@@ -83,6 +96,7 @@ export class Secrets {
     const id = keyIdOf(stored ?? '')
     if (stored === undefined || id === '') return stored
     const path = `${namespace}/${name}`
+    if (isRedacted(stored)) return this.restored?.get(path)
     const known = this.#decrypted.get(path)
     if (known?.stored === stored) return known.text
     const key = this.#keys.get(id)
@@ -109,10 +123,10 @@ export class Secrets {
     name: string,
     text: string | null
   ): Promise<void> {
-    return this.#mutex.run(async () => {
+    return this.#write(async () => {
       const isSame =
         text === null ? !this.stored(namespace).has(name) : text === this.get(namespace, name)
-      if (!isSame) await term.execute(this.#command(namespace, name, text), CLUSTER)
+      if (!isSame) await this.#execute(term, namespace, name, text)
     })
   }
 
@@ -121,7 +135,7 @@ export class Secrets {
     secrets: readonly (readonly [namespace: SecretNamespace, name: string, text: string | null])[],
     commit: (commands: PutValue[]) => Promise<void>
   ): Promise<void> {
-    return this.#mutex.run(() => commit(secrets.map(secret => this.#command(...secret))))
+    return this.#write(() => commit(secrets.flatMap(secret => this.#commands(...secret))))
   }
 
   /** Encrypts new secrets with this key from now on. */
@@ -135,18 +149,48 @@ export class Secrets {
     const found: [SecretNamespace, string][] = []
     for (const namespace of NAMESPACES)
       for (const [name, stored] of this.stored(namespace))
-        if (keyIdOf(stored) !== activeKeyId) found.push([namespace, name])
+        if (keyIdOf(stored) !== activeKeyId && !isRedacted(stored)) found.push([namespace, name])
     return found
   }
 
   /** Encrypts a secret with the active key, or removes it if its key is lost. */
   encryptAgain(term: LeaderTerm, namespace: SecretNamespace, name: string): Promise<void> {
-    return this.#mutex.run(async () => {
+    return this.#write(async () => {
       const text = this.get(namespace, name)
       const id = keyIdOf(this.stored(namespace).get(name) ?? '')
       if (text !== undefined || this.isLost(id))
-        await term.execute(this.#command(namespace, name, text ?? null), CLUSTER)
+        await this.#execute(term, namespace, name, text ?? null)
     })
+  }
+
+  /** Stores the restored text of a redacted secret, or removes the secret if there is none. */
+  replaceRedacted(term: LeaderTerm, namespace: SecretNamespace, name: string): Promise<void> {
+    return this.#write(async () => {
+      if (isRedacted(this.stored(namespace).get(name) ?? ''))
+        await this.#execute(term, namespace, name, this.get(namespace, name) ?? null)
+    })
+  }
+
+  #write(write: () => Promise<void>): Promise<void> {
+    return this.#mutex.run(write).finally(() => this.onWritten())
+  }
+
+  async #execute(
+    term: LeaderTerm,
+    namespace: SecretNamespace,
+    name: string,
+    text: string | null
+  ): Promise<void> {
+    const commands = this.#commands(namespace, name, text)
+    await term.execute(commands.pop()!, CLUSTER, commands)
+  }
+
+  #commands(namespace: SecretNamespace, name: string, text: string | null): PutValue[] {
+    const command = this.#command(namespace, name, text)
+    const isRandom = namespace === 'broker' || namespace === 'retiredMemberKeys'
+    if (text === null || isRandom || this.activeKeyId !== '') return [command]
+    // A redacted entry keeps its CRC, against which guesses of a password could be tested.
+    return [SALT.put('salt', this.#random.bytes(SALT_BYTES).toString('hex')), command]
   }
 
   #command(namespace: SecretNamespace, name: string, text: string | null): PutValue {

@@ -207,6 +207,15 @@ export class ClusterMetadata {
     })
   }
 
+  /** Drops the version of a record that has no value, so that another group's record wins. */
+  dropVersion(term: LeaderTerm, kind: string, key: string): Promise<void> {
+    return this.#mutex.run(`${kind} ${key}`, async () => {
+      if (this.kinds.get(kind)!.read(key) !== null) return
+      await term.execute(versionsOf(kind).put(key, null), CLUSTER)
+      this.peers?.changed(kind, key, false)
+    })
+  }
+
   /** Stops taking unknown keys of the kind up to this version. */
   async raiseHorizon(term: LeaderTerm, kind: string, version: number): Promise<void> {
     if (version <= (HORIZONS.get(this.#broker.store.tables, kind) ?? 0)) return

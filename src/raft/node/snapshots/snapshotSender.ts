@@ -45,8 +45,8 @@ export interface SenderHost extends SnapshotOptions {
   readonly name: string
   /** Returns the members as of an entry. */
   configurationAt(index: number): { index: number; configuration: Configuration } | null
-  /** Writes the derived state to a file. */
-  saveState(path: string, isUrgent: boolean): Promise<SavedState>
+  /** Writes the derived state to a file. With `forBackup`, that file leaves the group. */
+  saveState(path: string, isUrgent: boolean, forBackup?: boolean): Promise<SavedState>
   ready(peer: string, snapshot: SnapshotFacts): void
   failed(peer: string, reason: string): void
   /** Sends a chunk to a follower; null if the snapshot is no longer kept. */
@@ -179,7 +179,8 @@ export class SnapshotSender {
     await this.#host.disk.makeDirectory(this.#directory)
     let manifest: Manifest
     try {
-      manifest = await this.describe(snapshotId, await this.#host.saveState(statePath, isUrgent))
+      const state = await this.#host.saveState(statePath, isUrgent, forBackup)
+      manifest = await this.describe(snapshotId, state)
     } catch (error) {
       // Attempts repeat every few seconds, each with a file of its own.
       await this.#host.disk.remove(statePath).catch(() => {})

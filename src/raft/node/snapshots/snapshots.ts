@@ -11,7 +11,7 @@ import {
 import type { Transport } from '../transport/transport.ts'
 import { planInstall } from './installPlan.ts'
 import { SnapshotReceiver } from './snapshotReceiver.ts'
-import { SnapshotSender } from './snapshotSender.ts'
+import { type SenderHost, SnapshotSender } from './snapshotSender.ts'
 
 const BYTES_PER_SECOND = 64 * 1024 * 1024
 const NOTHING = Buffer.alloc(0)
@@ -21,7 +21,7 @@ export interface SnapshotsHost {
   readonly transport: Pick<Transport, 'sendRequest' | 'sendResponse' | 'flush'>
   commitsAreSlow(): boolean
   discard(manifest: Manifest): void
-  readonly machine: Pick<StateMachine, 'derivedBytes' | 'saveState'>
+  readonly machine: Pick<StateMachine, 'derivedBytes'> & Partial<Pick<SenderHost, 'saveState'>>
 }
 
 /** Sends and receives snapshots as the core requests (R-S). */
@@ -45,8 +45,8 @@ export class Snapshots {
       bytesPerSecond: options.snapshotBytesPerSecond ?? BYTES_PER_SECOND,
       name: `${selfId}-${log.hardState.incarnation}`,
       configurationAt: index => core.configurationAt(index),
-      saveState: (path, isUrgent) =>
-        machine.saveState?.(path, isUrgent) ??
+      saveState: (path, isUrgent, forBackup) =>
+        machine.saveState?.(path, isUrgent, forBackup) ??
         Promise.reject(new Error('there is no derived state to send')),
       ready: (peer, { snapshotId, index, indexTerm, headerCrc }) => {
         const snapshot: SnapshotFacts = { snapshotId, index, indexTerm, headerCrc }

@@ -1,6 +1,14 @@
 import type { Account, Accounts } from '../../../../access/index.ts'
-import { Mutex, PeriodicTask, type Platform, reasonOf } from '../../../../platform/index.ts'
+import {
+  type Logger,
+  Mutex,
+  PeriodicTask,
+  type Platform,
+  reasonOf,
+  silentLogger
+} from '../../../../platform/index.ts'
 import { compareText, type DataVersion } from '../../../../protocol/index.ts'
+import type { LiveConfig } from '../../../config/index.ts'
 import type { Secrets } from '../../../core/secrets/index.ts'
 import { type Commit, canonicalJson } from '../../clusterMetadata/index.ts'
 import { type AclFile, parseAclFile } from './accounts.ts'
@@ -48,6 +56,22 @@ export class AccessControl implements Accounts {
       )
     const files = await AclFiles.open({ ...options, disk: platform.disk })
     return new AccessControl(platform, options, files)
+  }
+
+  /** Resolves to null if a broker with this configuration uses no files. Rejects like `open`. */
+  static async ofBroker(
+    platform: Platform,
+    { settings, values }: LiveConfig,
+    logger: Logger = silentLogger
+  ): Promise<AccessControl | null> {
+    // As RocketMQ 5.3.3, which knows only users: files from 4.x may have both keys.
+    if (!values.aclEnable || values.authenticationEnabled) return null
+    return await AccessControl.open(platform, {
+      logger,
+      home: values.rocketmqHome,
+      mainFile: values.aclPlainFile.replace(/^\/+/, ''),
+      marksPath: `${settings.rootDirectory}/aclChanges.json`
+    })
   }
 
   /** Starts to follow the files and their changes in the log. */

@@ -230,6 +230,17 @@ export class AuthService implements Accounts {
     })
   }
 
+  /**
+   * Drops all traces of a user whose password a restore has lost. Unlike a deletion, this does not
+   * spread to other groups, and a configured user is created again.
+   */
+  dropUser(username: string): Promise<void> {
+    return this.#exclusively(async term => {
+      await this.#broker.clusterMetadata.dropVersion(term, USER, username)
+      await term.execute(INITIALIZED.put(username, null), CLUSTER)
+    })
+  }
+
   /** Adds policies to a subject. They replace its present ones for the same resources. */
   putAcl(subject: string, requested: AclInfo): Promise<void> {
     return this.#changeAcl(subject, key => {
