@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { runMqadmin } from '../../src/admin/index.ts'
 import { readTlsSettings } from '../../src/launch/startup/tlsSettings.ts'
+import { assertTrustIsChosen } from '../../src/launch/startup/tlsTrust.ts'
 import { createRealPlatform, issueCertificate, makeAuthority } from '../../src/platform/index.ts'
 import { makeCertificate } from '../../src/platform/tls/certificate.ts'
 import { useQuickKeys } from '../helpers/quickKeys.ts'
@@ -87,7 +88,8 @@ t.test('each machine gets its own files, and no key of an authority', async t =>
     client: { verifiesPeer: true, trustCertPath: '/etc/ledgermq/clients-ca.pem' }
   })
   writeFileSync(`${home}/prod/10.0.0.11/conf/tls.conf`, 'tls.server.keyPath=/server.key')
-  t.throws(() => readTlsSettings({ ROCKETMQ_HOME: `${home}/prod/10.0.0.11` }), /trustCertPath/)
+  const withoutAuthority = readTlsSettings({ ROCKETMQ_HOME: `${home}/prod/10.0.0.11` })
+  t.throws(() => assertTrustIsChosen(withoutAuthority), /trustCertPath/)
   await init(THREE, 'other')
   t.notMatch(read('other/cluster.json'), passwords.admin)
 })
