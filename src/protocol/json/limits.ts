@@ -1,6 +1,6 @@
 /**
- * Limits of JSON from other programs. A parser needs about a hundred times the memory of a text such
- * as `[[[…` or `[{},{},…`, so the text is measured first, in one pass that builds nothing.
+ * Limits of JSON from other programs. A parser needs about a hundred times the memory of a text
+ * such as `[[[…` or `[{},{},…`, so the text is measured first, in one pass that builds nothing.
  */
 import { ProtocolError, type ProtocolErrorCode } from '../errors.ts'
 

@@ -1,7 +1,7 @@
 /**
  * Reads the little that a proxy needs from a body. Only the broker checks the request's signature,
- * so anybody may have sent it, and a large one is searched instead of parsed. Large bodies come from
- * RocketMQ's clients, which write compact JSON.
+ * so anybody may have sent it, and a large one is searched instead of parsed. Large bodies come
+ * from RocketMQ's clients, which write compact JSON.
  */
 import {
   HeartbeatData,
