@@ -9,6 +9,7 @@ import {
   writeFileSync
 } from 'node:fs'
 import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import { exportsOf, joinTypes } from './types.js'
 
@@ -59,6 +60,24 @@ const PLUGINS = [
     name => `module.exports = process.getBuiltinModule?.('${name}') ?? require('${name}')`
   )
 ]
+
+const DECODER = /^@exodus\/bytes\//
+/** Bundles the decoder, an ES module that neither Jest nor Node.js before 20.19 can `require`. */
+const BUNDLED_DECODER = {
+  name: 'decoder',
+  setup(context) {
+    context.onResolve({ filter: DECODER }, ({ path }) => ({
+      path: fileURLToPath(import.meta.resolve(path))
+    }))
+  }
+}
+/** The client reads only PEM files, as UTF-8: the decoder of UTF-16 would add 20 KB. */
+const UTF8_ONLY = replacing(
+  'decoder',
+  DECODER,
+  () =>
+    'export const legacyHookDecode = bytes => new TextDecoder().decode(bytes), getBOMEncoding = () => null'
+)
 
 /** Options of all files. */
 const COMMON = {
@@ -137,6 +156,7 @@ function joinClient() {
     // Only a broker's log appends to files with direct writes.
     const plugins = [
       replacing('direct', /\/directFile\.js$/, () => 'module.exports = {}'),
+      UTF8_ONLY,
       ...PLUGINS
     ]
     const options = { define, plugins, logOverride: { 'empty-import-meta': 'silent' } }
@@ -151,7 +171,8 @@ function joinClient() {
 function joinTesting() {
   return inFolder('testing', { type: 'commonjs' }, async folder => {
     const options = { packages: 'external', supported: { 'dynamic-import': false }, ...MODULE_URL }
-    await joinModule(`${folder}/index`, 'src/testing/index', options)
+    const plugins = [BUNDLED_DECODER, ...PLUGINS]
+    await joinModule(`${folder}/index`, 'src/testing/index', { ...options, plugins })
     writeImport(folder, 'index')
   })
 }

@@ -160,6 +160,12 @@ t.test('a switch that protects something needs true or false', async t => {
   t.throws(() => readTlsSettings({ JAVA_OPT_EXT: '-Dtls.enabled=true' }), /write tls.enable\b/)
 })
 
+t.test('a line that a shell has appended to UTF-16 is not ignored', async t => {
+  const saved = SAVED['UTF-16LE with a mark']('listenPort=1234\n')
+  writeFileSync(file, Buffer.concat([saved, Buffer.from('aclEnable=true\r\n')]))
+  await t.rejects(brokerConfig(), { message: /line 2: .*UTF-16/ })
+})
+
 t.test('a key with another word order or prefix is a near miss', async t => {
   writeFileSync(file, 'enableAcl=true\nenableAuthentication=true')
   await t.rejects(brokerConfig(), {

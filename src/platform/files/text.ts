@@ -1,5 +1,8 @@
 /** The one place where the bytes of a file that a person has written become text. */
 import { getBOMEncoding, legacyHookDecode } from '@exodus/bytes/encoding-lite.js'
+import type { Disk } from '../disk.ts'
+
+type FileSource = Pick<Disk, 'readFile'>
 
 /**
  * Decodes bytes by the "decode" algorithm of the WHATWG Encoding Standard: as UTF-8, unless a byte
@@ -11,10 +14,7 @@ export function decodeText(bytes: Uint8Array): string {
 }
 
 /** Reads a file with `decodeText`. Rejects like `Disk.readFile`. */
-export async function readText(
-  disk: { readFile(path: string): Promise<Buffer> },
-  path: string
-): Promise<string> {
+export async function readText(disk: FileSource, path: string): Promise<string> {
   return decodeText(await disk.readFile(path))
 }
 
@@ -36,4 +36,14 @@ export function editText(bytes: Buffer, edit: (text: string) => string): Buffer 
   // Latin-1 maps each byte to one character, and back.
   const mark = bytes.subarray(0, encoding === null ? 0 : Buffer.byteLength('\uFEFF'))
   return Buffer.concat([mark, Buffer.from(edit(bytes.toString('latin1', mark.length)), 'latin1')])
+}
+
+/**
+ * Reads a PEM file. Rejects if it is not text, because Node.js would ignore such authorities and
+ * then trust nobody.
+ */
+export async function readPem(disk: FileSource, path: string): Promise<string> {
+  const text = await readText(disk, path)
+  if (text.includes('\0')) throw new Error(`${path} is DER or UTF-16: save it as PEM in UTF-8`)
+  return text
 }

@@ -1,3 +1,4 @@
+import { readPem } from '../files/text.ts'
 import { readFile } from 'node:fs/promises'
 import http from 'node:http'
 import { Readable } from 'node:stream'
@@ -53,7 +54,7 @@ export class HttpClient {
   readonly #agents = new Map<string, http.Agent>()
   readonly #caFile: string | undefined
   readonly #clock: Clock
-  #ca: Buffer | undefined
+  #ca: string | undefined
   #isClosed = false
 
   /** `caFile`: PEM certificates that replace the authorities of Node.js. */
@@ -74,7 +75,7 @@ export class HttpClient {
   /** Resolves to null if the request is to be retried. */
   async #attempt({ method, url, headers, body, sink }: HttpRequest): Promise<HttpResponse | null> {
     const protocol = url.protocol === 'https:' ? (await import('node:https')).default : http
-    if (this.#caFile) this.#ca ??= await readFile(this.#caFile)
+    if (this.#caFile) this.#ca ??= await readPem({ readFile }, this.#caFile)
     const agent = await this.#agentFor(url, protocol.Agent)
     // Without it, the end of an upload is invisible while it drains from the kernel's buffer.
     if (body !== undefined) await loadTcpInfo()

@@ -2,6 +2,7 @@ import { readFile } from 'node:fs/promises'
 import type { SecureContextOptions } from 'node:tls'
 import { isDeepStrictEqual } from 'node:util'
 import { getOrInsert } from '../collections/getOrInsert.ts'
+import { readPem } from '../files/text.ts'
 import type { Logger } from '../logger.ts'
 import { reasonOf } from '../logging/reasonOf.ts'
 import type { TlsFiles, TlsSettings } from './tls.ts'
@@ -101,7 +102,7 @@ export class FileIdentity implements TlsIdentity {
       )
     // Each file takes four turns of the event loop, for which a handshake may wait.
     const reads = [keyPath, certPath, verifiesPeer ? trustCertPath : null].map(async path =>
-      path === null ? undefined : await readFile(path, 'utf8')
+      path === null ? undefined : await readPem({ readFile }, path)
     )
     // All reads settle first, so that the reported error does not depend on their timing.
     await Promise.allSettled(reads)

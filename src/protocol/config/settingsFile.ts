@@ -73,7 +73,7 @@ export function scanSettings(
       encodingProblem(line.key + value.text) ??
       continuationProblem(line, specOf) ??
       (spec === undefined
-        ? nearMissProblem(line.rawLines[0]!, protecting)
+        ? (appendedProblem(line) ?? nearMissProblem(line.rawLines[0]!, protecting))
         : valueProblem(line, value, spec))
     if (problem === null) entries.set(line.key, unescapeContent(value.text).trim())
     else problems.push(`line ${line.startingLineNumber}: ${problem}`)
@@ -118,6 +118,13 @@ function continuationProblem({ rawLines }: PropertyNode, specOf: SpecOfName): st
       return 'it ends with a backslash, which makes the next line a part of it: remove that'
   }
   return null
+}
+
+/** `echo key=value >> file` adds single bytes to UTF-16, and each pair reads as one character. */
+function appendedProblem({ rawLines }: PropertyNode): string | null {
+  const bytes = Buffer.from(rawLines[0]!, 'utf16le').toString('latin1')
+  if (!/^\s*[\w.]{6,} ?=[ -~]*[\r\n]/.test(bytes)) return null
+  return 'its encoding is UTF-8, but that of the file UTF-16: save the file as UTF-8, and write the line again'
 }
 
 function valueProblem(line: PropertyNode, value: WrittenValue, spec: KeySpec): string | null {
