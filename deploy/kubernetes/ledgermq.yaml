@@ -1,4 +1,110 @@
 ---
+# Source: ledgermq/templates/networkPolicies.yaml
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: ledgermq
+  namespace: "default"
+  labels:
+    app.kubernetes.io/component: broker
+    app.kubernetes.io/instance: ledgermq
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ledgermq
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: ledgermq-0.6.0
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: ledgermq
+      app.kubernetes.io/instance: "ledgermq"
+      app.kubernetes.io/component: broker
+  policyTypes: [Ingress, Egress]
+  egress:
+    - {}
+  ingress:
+    - from: [{"podSelector":{"matchLabels":{"app.kubernetes.io/component":"broker","app.kubernetes.io/instance":"ledgermq","app.kubernetes.io/name":"ledgermq"}}}]
+      ports: [{ port: 40911 }]
+    - from: [{"podSelector":{"matchLabels":{"app.kubernetes.io/name":"ledgermq"}}},{"podSelector":{}}]
+      ports: [{ port: 10911 }, { port: 10909 }]
+    - from: [{"namespaceSelector":{}}]
+      ports: [{ port: 5557 }]
+---
+# Source: ledgermq/templates/networkPolicies.yaml
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: ledgermq-namesrv
+  namespace: "default"
+  labels:
+    app.kubernetes.io/component: namesrv
+    app.kubernetes.io/instance: ledgermq
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ledgermq
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: ledgermq-0.6.0
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: ledgermq
+      app.kubernetes.io/instance: "ledgermq"
+      app.kubernetes.io/component: namesrv
+  policyTypes: [Ingress, Egress]
+  egress:
+    - {}
+  ingress:
+    - from: [{"podSelector":{"matchLabels":{"app.kubernetes.io/name":"ledgermq"}}},{"podSelector":{}}]
+      ports: [{ port: 9876 }]
+---
+# Source: ledgermq/templates/networkPolicies.yaml
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: ledgermq-proxy
+  namespace: "default"
+  labels:
+    app.kubernetes.io/component: proxy
+    app.kubernetes.io/instance: ledgermq
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ledgermq
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: ledgermq-0.6.0
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: ledgermq
+      app.kubernetes.io/instance: "ledgermq"
+      app.kubernetes.io/component: proxy
+  policyTypes: [Ingress, Egress]
+  egress:
+    - {}
+  ingress:
+    - from: [{"podSelector":{"matchLabels":{"app.kubernetes.io/name":"ledgermq"}}},{"podSelector":{}}]
+      ports: [{ port: 8080 }, { port: 8081 }]
+---
+# Source: ledgermq/templates/networkPolicies.yaml
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: ledgermq-test
+  namespace: "default"
+  labels:
+    app.kubernetes.io/component: test
+    app.kubernetes.io/instance: ledgermq
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: ledgermq
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: ledgermq-0.6.0
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: ledgermq
+      app.kubernetes.io/instance: "ledgermq"
+      app.kubernetes.io/component: test
+  policyTypes: [Ingress, Egress]
+  egress:
+    - {}
+
+---
 # Source: ledgermq/templates/brokers.yaml
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -102,8 +208,13 @@ stringData:
     followStatefulSet=true
     # Clients connect to a Service that follows the leader, so a stopped leader only has to forward briefly.
     shutdownGraceSeconds=5
-    # By default, cert-manager renews 30 days ahead.
-    certificateWarningDays=14
+    authenticationEnabled=true
+    authorizationEnabled=true
+    raftSecretRequired=true
+    raftTlsKeyPath=/etc/ledgermq-members/tls.key
+    raftTlsCertPath=/etc/ledgermq-members/tls.crt
+    raftTlsCaPath=/etc/ledgermq-members/ca.crt
+    raftTlsRequired=true
   start.sh: |
     # Starts a server: start.sh PART. Passwords are copied from the environment into its settings here, so
     # that no manifest contains them.
@@ -201,6 +312,8 @@ stringData:
       echo "leaderAddress=$leader:10911"
       echo "metricsPromExporterHost=$POD_IP"
       accounts
+      encryption_key=/etc/ledgermq-encryption/secrets.key
+      [ ! -f "$encryption_key" ] || echo "secretsKeyPath=$encryption_key"
       alternate raftPreviousSecret RAFT_ALTERNATE
       settings broker.conf
       echo "brokerIP1=$host"
@@ -264,7 +377,7 @@ stringData:
     domain=
     founders='n0-ledgermq-0.ledgermq-members:40911;n1-ledgermq-1.ledgermq-members:40911;n2-ledgermq-2.ledgermq-members:40911;'
     join=true
-    secret_keys=''
+    secret_keys='raftSecret'
 ---
 # Source: ledgermq/templates/deployments.yaml
 apiVersion: v1
@@ -280,7 +393,7 @@ metadata:
     app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ledgermq-0.6.0
 stringData:
-  rmq-proxy.json: '{"proxyMode":"cluster","remotingAccessAddr":"ledgermq-proxy.default.svc"}'
+  rmq-proxy.json: '{"proxyMode":"cluster","remotingAccessAddr":"ledgermq-proxy.default.svc","rocketMQClusterName":"DefaultCluster"}'
   start.sh: |
     # Starts a server: start.sh PART. Passwords are copied from the environment into its settings here, so
     # that no manifest contains them.
@@ -378,6 +491,8 @@ stringData:
       echo "leaderAddress=$leader:10911"
       echo "metricsPromExporterHost=$POD_IP"
       accounts
+      encryption_key=/etc/ledgermq-encryption/secrets.key
+      [ ! -f "$encryption_key" ] || echo "secretsKeyPath=$encryption_key"
       alternate raftPreviousSecret RAFT_ALTERNATE
       settings broker.conf
       echo "brokerIP1=$host"
@@ -549,6 +664,8 @@ stringData:
       echo "leaderAddress=$leader:10911"
       echo "metricsPromExporterHost=$POD_IP"
       accounts
+      encryption_key=/etc/ledgermq-encryption/secrets.key
+      [ ! -f "$encryption_key" ] || echo "secretsKeyPath=$encryption_key"
       alternate raftPreviousSecret RAFT_ALTERNATE
       settings broker.conf
       echo "brokerIP1=$host"
@@ -796,7 +913,7 @@ spec:
         app.kubernetes.io/instance: ledgermq
         app.kubernetes.io/name: ledgermq
       annotations:
-        checksum/config: db9640e76c1e95f84e3fa669d6f27632d16b701bbb0bfa6da7055f9b9a43e0bd
+        checksum/config: ac8b6cc9be454df347702260ac2311cb4bd99fa36782a7bab69e69c7c595d086
     spec:
       enableServiceLinks: false
       automountServiceAccountToken: false
@@ -870,16 +987,31 @@ spec:
             - {"name":"LEDGERMQ_LOG_DIR","value":"/dev/null"}
             - {"name":"LEDGERMQ_LOG_LEVEL","value":"info"}
             - {"name":"LEDGERMQ_LOG_FORMAT","value":"text"}
+            - {"name":"JAVA_OPT_EXT","value":"-Dtls.enable=true -Dtls.server.mode=enforcing -Dtls.test.mode.enable=false -Dtls.server.keyPath=/etc/ledgermq-tls/tls.key -Dtls.server.certPath=/etc/ledgermq-tls/tls.crt -Dtls.client.authServer=true -Dtls.client.trustCertPath=/etc/ledgermq-tls/ca.crt"}
             - {"name":"SETTING_KEYS","value":""}
+            - {"name":"INNER_USER","value":"inner"}
+            - {"name":"INNER_PASSWORD","valueFrom":{"secretKeyRef":{"key":"inner-password","name":"ledgermq-credentials"}}}
+            - {"name":"INNER_ALTERNATE","valueFrom":{"secretKeyRef":{"key":"inner-password-alternate","name":"ledgermq-credentials","optional":true}}}
           volumeMounts:
             - {"mountPath":"/tmp","name":"tmp"}
             - {"mountPath":"/etc/ledgermq","name":"config","readOnly":true}
+            - {"mountPath":"/etc/ledgermq-tls","name":"tls","readOnly":true}
       volumes:
         - emptyDir: {}
           name: tmp
         - name: config
           secret:
             secretName: ledgermq-proxy
+        - name: tls
+          secret:
+            items:
+            - key: tls.key
+              path: tls.key
+            - key: tls.crt
+              path: tls.crt
+            - key: ca.crt
+              path: ca.crt
+            secretName: ledgermq-server-certificate
 ---
 # Source: ledgermq/templates/brokers.yaml
 apiVersion: apps/v1
@@ -916,7 +1048,7 @@ spec:
         app.kubernetes.io/instance: ledgermq
         app.kubernetes.io/name: ledgermq
       annotations:
-        checksum/config: d2e25025d23a3a7f00f65da4f2d398a575f0e4068ec846c8ba32c800302d0a76
+        checksum/config: e84b784f799b59f41385a3a6870b1aa6a7118e67797e3e978510cc209e6dc2d4
         kubectl.kubernetes.io/default-container: broker
         prometheus.io/port: "5557"
         prometheus.io/scrape: "true"
@@ -999,19 +1131,60 @@ spec:
             - {"name":"LEDGERMQ_LOG_DIR","value":"/dev/null"}
             - {"name":"LEDGERMQ_LOG_LEVEL","value":"info"}
             - {"name":"LEDGERMQ_LOG_FORMAT","value":"text"}
+            - {"name":"JAVA_OPT_EXT","value":"-Dtls.enable=true -Dtls.server.mode=enforcing -Dtls.test.mode.enable=false -Dtls.server.keyPath=/etc/ledgermq-tls/tls.key -Dtls.server.certPath=/etc/ledgermq-tls/tls.crt -Dtls.client.authServer=true -Dtls.client.trustCertPath=/etc/ledgermq-tls/ca.crt"}
             - {"name":"NODE_EXTRA_CA_CERTS","value":"/var/run/secrets/kubernetes.io/serviceaccount/ca.crt"}
-            - {"name":"SETTING_KEYS","value":""}
+            - {"name":"SETTING_KEYS","value":"raftSecret"}
+            - {"name":"SETTING_0","valueFrom":{"secretKeyRef":{"key":"raft-secret","name":"ledgermq-credentials"}}}
             - {"name":"POD_IP","valueFrom":{"fieldRef":{"fieldPath":"status.podIP"}}}
+            - {"name":"ADMIN_USER","value":"admin"}
+            - {"name":"ADMIN_PASSWORD","valueFrom":{"secretKeyRef":{"key":"admin-password","name":"ledgermq-credentials"}}}
+            - {"name":"ADMIN_ALTERNATE","valueFrom":{"secretKeyRef":{"key":"admin-password-alternate","name":"ledgermq-credentials","optional":true}}}
+            - {"name":"INNER_USER","value":"inner"}
+            - {"name":"INNER_PASSWORD","valueFrom":{"secretKeyRef":{"key":"inner-password","name":"ledgermq-credentials"}}}
+            - {"name":"INNER_ALTERNATE","valueFrom":{"secretKeyRef":{"key":"inner-password-alternate","name":"ledgermq-credentials","optional":true}}}
+            - {"name":"LEDGERMQ_ACCESS_KEY","value":"admin"}
+            - {"name":"LEDGERMQ_SECRET_KEY","valueFrom":{"secretKeyRef":{"key":"admin-password","name":"ledgermq-credentials"}}}
+            - {"name":"RAFT_ALTERNATE","valueFrom":{"secretKeyRef":{"key":"raft-secret-alternate","name":"ledgermq-credentials","optional":true}}}
           volumeMounts:
             - {"mountPath":"/tmp","name":"tmp"}
             - {"mountPath":"/home/rocketmq/store","name":"store"}
+            - {"mountPath":"/etc/ledgermq-members","name":"members","readOnly":true}
+            - {"mountPath":"/etc/ledgermq-encryption","name":"encryption","readOnly":true}
             - {"mountPath":"/etc/ledgermq","name":"config","readOnly":true}
+            - {"mountPath":"/etc/ledgermq-tls","name":"tls","readOnly":true}
       volumes:
         - emptyDir: {}
           name: tmp
+        - name: members
+          secret:
+            items:
+            - key: tls.key
+              path: tls.key
+            - key: tls.crt
+              path: tls.crt
+            - key: ca.crt
+              path: ca.crt
+            secretName: ledgermq-member-certificate
+        - name: encryption
+          secret:
+            items:
+            - key: secrets.key
+              path: secrets.key
+            optional: true
+            secretName: ledgermq-credentials
         - name: config
           secret:
             secretName: ledgermq
+        - name: tls
+          secret:
+            items:
+            - key: tls.key
+              path: tls.key
+            - key: tls.crt
+              path: tls.crt
+            - key: ca.crt
+              path: ca.crt
+            secretName: ledgermq-server-certificate
   volumeClaimTemplates:
     - metadata:
         name: store
@@ -1053,7 +1226,7 @@ spec:
         app.kubernetes.io/instance: ledgermq
         app.kubernetes.io/name: ledgermq
       annotations:
-        checksum/config: 24732e9bb00d09a5dae2a122a3bc4fe08500c1e73b42a1f0bd7c9c51fb2ca3e1
+        checksum/config: 251ac0e2c33a137baf53f076273005f45fdd6f7620bfbb117db53a65b881f9bc
     spec:
       enableServiceLinks: false
       automountServiceAccountToken: false
@@ -1113,17 +1286,35 @@ spec:
             - {"name":"LEDGERMQ_LOG_DIR","value":"/dev/null"}
             - {"name":"LEDGERMQ_LOG_LEVEL","value":"info"}
             - {"name":"LEDGERMQ_LOG_FORMAT","value":"text"}
+            - {"name":"JAVA_OPT_EXT","value":"-Dtls.enable=true -Dtls.server.mode=enforcing -Dtls.test.mode.enable=false -Dtls.server.keyPath=/etc/ledgermq-tls/tls.key -Dtls.server.certPath=/etc/ledgermq-tls/tls.crt -Dtls.client.authServer=true -Dtls.client.trustCertPath=/etc/ledgermq-tls/ca.crt"}
             - {"name":"SETTING_KEYS","value":""}
+            - {"name":"ADMIN_USER","value":"admin"}
+            - {"name":"ADMIN_PASSWORD","valueFrom":{"secretKeyRef":{"key":"admin-password","name":"ledgermq-credentials"}}}
+            - {"name":"ADMIN_ALTERNATE","valueFrom":{"secretKeyRef":{"key":"admin-password-alternate","name":"ledgermq-credentials","optional":true}}}
+            - {"name":"INNER_USER","value":"inner"}
+            - {"name":"INNER_PASSWORD","valueFrom":{"secretKeyRef":{"key":"inner-password","name":"ledgermq-credentials"}}}
+            - {"name":"INNER_ALTERNATE","valueFrom":{"secretKeyRef":{"key":"inner-password-alternate","name":"ledgermq-credentials","optional":true}}}
           volumeMounts:
             - {"mountPath":"/tmp","name":"tmp"}
             - {"mountPath":"/home/rocketmq/namesrv","name":"data"}
             - {"mountPath":"/etc/ledgermq","name":"config","readOnly":true}
+            - {"mountPath":"/etc/ledgermq-tls","name":"tls","readOnly":true}
       volumes:
         - emptyDir: {}
           name: tmp
         - name: config
           secret:
             secretName: ledgermq-namesrv
+        - name: tls
+          secret:
+            items:
+            - key: tls.key
+              path: tls.key
+            - key: tls.crt
+              path: tls.crt
+            - key: ca.crt
+              path: ca.crt
+            secretName: ledgermq-server-certificate
   volumeClaimTemplates:
     - metadata:
         name: data

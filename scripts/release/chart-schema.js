@@ -171,6 +171,7 @@ const values = object({
   }),
   tls: object({
     enabled: yesOrNo,
+    hosts: z.array(text.regex(/^[\w*.:-]+$/)),
     existingSecret: text,
     certManager: object({
       issuerRef: object({ name: text, kind: text, group: text }),
@@ -255,7 +256,12 @@ const values = object({
     time: text.regex(/^$|^\d+$|^\d{4}-\d\d-\d\d#\d\d:\d\d:\d\d:\d{3}$/),
     s3
   }),
-  memberTls: object({ existingSecret: text, certManager: yesOrNo, enforce: yesOrNo }),
+  memberTls: object({
+    existingSecret: text,
+    certManager: yesOrNo,
+    generate: yesOrNo,
+    enforce: yesOrNo
+  }),
   networkPolicy: object({
     enabled: yesOrNo,
     clients: structures,

@@ -12,4 +12,6 @@ node_modules/.bin/biome format --write "$chart/values.schema.json" >/dev/null
 cp deploy/prometheus/grafana.json deploy/prometheus/ledgermq.rules.yml "$chart/files/"
 helm lint --quiet --strict --kube-version 1.34.0 "$chart"
 helm template ledgermq "$chart" --kube-version 1.34.0 --namespace default --no-hooks >deploy/kubernetes/ledgermq.yaml
+helm template ledgermq "$chart" --kube-version 1.34.0 --namespace default |
+  node scripts/release/secrets-job.js >deploy/kubernetes/secrets.yaml
 scripts/test-one.sh test/programs/kubernetes/chart.test.ts

@@ -13,12 +13,15 @@ image:
 # Such as [{ name: registry }].
 imagePullSecrets: []
 
+# A release that runs without auth, tls, memberTls or networkPolicy gets them in steps:
+# README.md, "Secure a running release".
 auth:
-  # true: clients must authenticate as a user, and members of a group with a shared secret.
-  enabled: false
-  # Secret with admin-password, inner-password and raft-secret. Default: a hook generates one, once.
+  # Clients must authenticate as a user, and members of a group with a shared secret.
+  enabled: true
+  # Secret with admin-password, inner-password, raft-secret and, optionally, secrets.key.
+  # Default: a hook generates one, once.
   existingSecret: ''
-  # Secret with secrets.key, which encrypts the passwords in stores and backups. Once set, it must stay.
+  # Another Secret with secrets.key, which encrypts the passwords in stores and backups. A key must stay.
   encryptionSecret: ''
   # Super user for people and tools.
   adminUser: admin
@@ -28,8 +31,10 @@ auth:
   requireRaftSecret: true
 
 tls:
-  # true: all client ports use TLS. Without a certificate below, each server generates its own.
-  enabled: false
+  # All client ports use TLS. Without a certificate below, a hook generates one, with its own CA.
+  enabled: true
+  # Further names and addresses for the generated certificate, such as a load balancer's.
+  hosts: []
   # Secret with tls.crt, tls.key and ca.crt. A renewed one is used without a restart.
   existingSecret: ''
   certManager:
@@ -192,16 +197,20 @@ memberTls:
   existingSecret: ''
   # true: cert-manager creates a CA for this release, and issues the certificate.
   certManager: false
+  # Without either of these, a hook generates a CA and the certificate. false: members use no TLS.
+  generate: true
   # false accepts members without TLS, for rolling it out to a running group.
   enforce: true
 
 networkPolicy:
-  # true: only the peers below, and LedgerMQ's pods in this namespace, can connect.
-  enabled: false
-  # Peers that may use name servers, brokers, proxies and gateways. Default: this namespace.
-  clients: [{ podSelector: {} }]
-  # Peers that may use the console, and the ports of ingress and route.
-  ingressControllers: []
+  # Only the peers below, and LedgerMQ's pods in this namespace, can connect.
+  enabled: true
+  # Peers that may use name servers, brokers, proxies and gateways. Default: this namespace, and
+  # everybody for a part with a load balancer or a node port.
+  # clients: [{ namespaceSelector: { matchLabels: { uses-ledgermq: 'true' } } }]
+  # Peers that may use the console, and the ports of ingress and route. Default: everybody for a
+  # port that one of these or the console's Service exposes, and otherwise nobody.
+  # ingressControllers: [{ namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: ingress-nginx } } }]
   # Peers that may scrape metrics. Default: all namespaces.
   monitoring: [{ namespaceSelector: {} }]
   # Rules for traffic besides DNS and LedgerMQ's pods: README.md lists them. Default: all.
@@ -283,7 +292,7 @@ hostAliases: []
 
 # Jobs before and after each change, and the pod of `helm test`.
 hooks:
-  # false: the chart does not wait for pods, resize disks, or create passwords, users or topics.
+  # false: the chart does not wait for pods, resize disks, or create Secrets, users or topics.
   enabled: true
   # An upgrade fails, before it changes any pod, if the pods are not ready within this time. 0 skips the check.
   healthySeconds: 120

@@ -4,6 +4,12 @@ import process from 'node:process'
 /** Files of the pod's service account. */
 const ACCOUNT_DIRECTORY = '/var/run/secrets/kubernetes.io/serviceaccount'
 const NOT_FOUND = 404
+/** Paths of the resources that are not in the core API. */
+const API_PATHS: Readonly<Record<string, string>> = {
+  statefulsets: 'apis/apps/v1',
+  deployments: 'apis/apps/v1',
+  networkpolicies: 'apis/networking.k8s.io/v1'
+}
 
 /** Kubernetes' API within one namespace. A resource is a path such as `pods/mq-0`. */
 export interface KubernetesApi {
@@ -53,7 +59,7 @@ export function apiOfPod(timeoutMs: number): KubernetesApi {
 function urlOf(resource: string): string {
   const { KUBERNETES_SERVICE_HOST: host = '', KUBERNETES_SERVICE_PORT: port } = process.env
   const server = `https://${host.includes(':') ? `[${host}]` : host}:${port}`
-  const api = /^(statefulsets|deployments)\b/.test(resource) ? 'apis/apps/v1' : 'api/v1'
+  const api = API_PATHS[resource.replace(/\W.*/, '')] ?? 'api/v1'
   return `${server}/${api}/namespaces/${accountFile('namespace')}/${resource}`
 }
 

@@ -73,5 +73,5 @@ export async function validateConfigs(context: CommandContext): Promise<void> {
       problems.push(...definiteProblems.map(problem => `${value}.config: ${problem}`))
     }
   }
-  if (problems.length > 0) throw new Error(`${problems.join('\n')}\nNothing was changed.`)
+  if (problems.length > 0) throw new Error(`${problems.join('; ')}. Nothing was changed.`)
 }

@@ -60,12 +60,35 @@ export interface DesiredUser {
   }[]
 }
 
+/** A certificate that the chart issues, with an authority of its own. */
+export interface DesiredCertificate {
+  readonly secret: string
+  /** Part of the names of the certificate and its authority. */
+  readonly purpose: string
+  /** Names and addresses of the servers. Members need none. */
+  readonly hosts?: readonly string[]
+}
+
+/** What the new pods demand of other pods and of clients. */
+export interface Protection {
+  readonly accounts: boolean
+  readonly requiresRaftSecret: boolean
+  /** Whether servers connect to each other with TLS. */
+  readonly usesTls: boolean
+  readonly verifiesTls: boolean
+  readonly requiresMemberTls: boolean
+  /** Whether there is a network policy, and the values do not name its clients. */
+  readonly guessesClients: boolean
+}
+
 /** The state that the chart's values describe, written by `ledgermq.plan` of its templates. */
 export interface Plan {
   /** Label selector of the release's objects. */
   readonly selector: string
   /** Secret that gets random passwords if it is missing; empty for none. */
   readonly credentials: string
+  readonly certificates: readonly DesiredCertificate[]
+  readonly protection: Protection
   /** Longest wait for ready pods before an upgrade, s; 0 skips it. */
   readonly healthySeconds: number
   /** Longest wait for any other step, s. */

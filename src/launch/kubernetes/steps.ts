@@ -12,6 +12,8 @@ import { validateConfigs } from './configs.ts'
 import { assertDrained, cancelDrains, drain, removeStopped } from './drains.ts'
 import { ensureTopic, ensureUser, healthyGroups, roundTrips, spreadOnce } from './groups.ts'
 import { type Hook, type Plan, waitFor } from './hook.ts'
+import { assertGradualProtection } from './protection.ts'
+import { ensureSecrets } from './secrets.ts'
 import {
   alignClaims,
   assertNoShrink,
@@ -20,8 +22,6 @@ import {
   updateBlocker
 } from './statefulSets.ts'
 
-const SECRET_KEYS = ['admin-password', 'inner-password', 'raft-secret']
-const SECRET_BYTES = 24
 /** Longest wait of a test for a healthy group, s. */
 const TEST_SECONDS = 30
 /** Longest wait of a pod for its load balancer, s. It is then restarted, and waits again. */
@@ -45,7 +45,8 @@ export function chartSteps(api: KubernetesApi): Command[] {
       text: () => ''
     })
   return [
-    step('prepare', 'Validate settings, generate passwords, and expand volumes', prepare),
+    step('prepare', 'Validate settings, generate Secrets, and expand volumes', prepare),
+    step('secrets', 'Only generate the Secrets, for the plain manifests', secrets),
     step('revert', 'Let the StatefulSets accept an older release, ready or not', revert),
     step('finish', 'Wait for healthy groups, create users and topics, and drain groups', finish),
     step('test', 'Send a message to each group, and read it back', test),
@@ -67,13 +68,18 @@ async function prepare(hook: Hook): Promise<void> {
   await validateConfigs(hook.context)
   for (const set of sets) await assertNoShrink(hook, set)
   await assertDrained(hook)
-  await ensureCredentials(hook)
+  await secrets(hook)
   for (const set of healthySeconds === 0 ? [] : sets)
     await waitFor(hook, healthySeconds, () => updateBlocker(hook, set)).catch(error => {
       const advice = 'Nothing was changed. To upgrade nevertheless, set hooks.healthySeconds=0'
       throw new Error(`${reasonOf(error)}. ${advice}`, { cause: error })
     })
   await alignWorkloads(hook)
+}
+
+async function secrets(hook: Hook): Promise<void> {
+  await assertGradualProtection(hook)
+  await ensureSecrets(hook)
 }
 
 async function revert(hook: Hook): Promise<void> {
@@ -91,20 +97,6 @@ async function alignWorkloads(hook: Hook): Promise<void> {
     for (const each of deployments) await reclaimReplicas(hook, 'deployments', each)
     return null
   })
-}
-
-/**
- * Generates the passwords once. Templates cannot: without access to the cluster, as under Argo CD,
- * they would generate new ones each time.
- */
-async function ensureCredentials({ context, api, plan }: Hook): Promise<void> {
-  const name = plan.credentials
-  if (name === '' || (await api.find(`secrets/${name}`)) !== null) return
-  const random = (): string => context.platform.random.bytes(SECRET_BYTES).toString('hex')
-  const stringData = Object.fromEntries(SECRET_KEYS.map(key => [key, random()]))
-  const secret = { apiVersion: 'v1', kind: 'Secret', metadata: { name }, stringData }
-  await api.apply(`secrets/${name}`, secret, 'ledgermq')
-  context.note('The Secret %s has new passwords%n', name)
 }
 
 async function finish(hook: Hook): Promise<void> {

@@ -4,42 +4,18 @@ import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import process from 'node:process'
 import t from 'tap'
-import { parse, parseAllDocuments } from 'yaml'
+import { parse } from 'yaml'
 import type { CommandContext } from '../../../src/admin/index.ts'
 import { validateConfigs } from '../../../src/launch/kubernetes/configs.ts'
+import type { Hook, Plan } from '../../../src/launch/kubernetes/hook.ts'
+import { assertGradualProtection } from '../../../src/launch/kubernetes/protection.ts'
 import { platform } from '../../broker/helpers.ts'
 import { needs } from '../../helpers/needs.ts'
 import type { Manifest } from './controlPlane.ts'
 import { EFFECTS, type Rendered } from './effects.ts'
+import { CHART, objectsOf, render, template } from './rendering.ts'
 
-const CHART = 'deploy/kubernetes/ledgermq'
 const read = (path: string): string => readFileSync(path, 'utf8')
-
-function template(values: Manifest, release = 'ledgermq', ...more: string[]): string {
-  const options = ['--kube-version', '1.34.0', '--namespace', 'default', '-f', '-', ...more]
-  return execFileSync('helm', ['template', release, CHART, ...options], {
-    input: JSON.stringify(values),
-    encoding: 'utf8',
-    stdio: 'pipe'
-  })
-}
-
-function objectsOf(text: string): Manifest[] {
-  return parseAllDocuments(text).flatMap(document => {
-    if (document.errors.length > 0) throw document.errors[0]
-    return document.toJS() ?? []
-  })
-}
-
-function render(values: Manifest, release?: string): Rendered {
-  const all = objectsOf(template(values, release))
-  const get = (kind: string, suffix = ''): Manifest =>
-    all.find(each => each['kind'] === kind && each['metadata'].name === `ledgermq${suffix}`) ?? {}
-  const pods = all.flatMap(({ kind, spec, metadata }) =>
-    kind === 'Pod' ? { metadata, spec } : ((spec?.jobTemplate?.spec ?? spec)?.template ?? [])
-  )
-  return { all, get, pods, broker: get('StatefulSet')['spec']?.template }
-}
 
 /** Merges objects at every depth. */
 function merged(base: Manifest, more: Manifest): Manifest {
@@ -47,6 +23,19 @@ function merged(base: Manifest, more: Manifest): Manifest {
   for (const [key, value] of Object.entries(more))
     result[key] = value?.constructor === Object ? merged(base[key] ?? {}, value) : value
   return result
+}
+
+/** The values that keep a release without protection. */
+const OPEN = {
+  auth: { enabled: false },
+  tls: { enabled: false },
+  memberTls: { generate: false },
+  networkPolicy: { enabled: false }
+}
+
+const planOf = ({ get }: Rendered): Plan => {
+  const { env } = get('Job', '-prepare')['spec'].template.spec.containers[0]
+  return JSON.parse(env.find(({ name }: Manifest) => name === 'LEDGERMQ_PLAN').value)
 }
 
 const EVERY_PART = {
@@ -104,6 +93,11 @@ t.test(
 t.test('the plain manifests and the schema are up to date', needs('helm'), async t => {
   const plain = objectsOf(template({}, 'ledgermq', '--no-hooks'))
   t.strictSame(objectsOf(read('deploy/kubernetes/ledgermq.yaml')), plain)
+  const job = execFileSync(process.execPath, ['scripts/release/secrets-job.js'], {
+    input: template({}),
+    encoding: 'utf8'
+  })
+  t.strictSame(objectsOf(read('deploy/kubernetes/secrets.yaml')), objectsOf(job))
   const schema = execFileSync(process.execPath, ['scripts/release/chart-schema.js'], {
     encoding: 'utf8'
   })
@@ -177,7 +171,7 @@ t.test('the prepare hook rejects invalid settings of each part', needs('helm'), 
     mqtt: { config: 'mqttPort=none' }
   }).catch(String)
   for (const value of ['brokers', 'extraGroups.b', 'nameServers', 'proxies', 'mqtt'])
-    t.match(error, `${value}.config: `)
+    t.match(String(error).split('\n')[0], `${value}.config: `, 'mqadmin prints one line')
   await t.rejects(validate({ brokers: { config: 'listenPort=20911' } }), /must be 10911/)
   await t.rejects(validate({ brokers: { config: 'storePathRootDir=/tmp' } }), /on the volume/)
 })
@@ -306,11 +300,94 @@ t.test('mistakes in values are rejected, and the message names them', needs('hel
     [{ brokers: { storage: { size: '100GB' } } }, /size/],
     [{ extraGroups: { proxy: {} } }, /extraGroups/],
     [{ proxies: { ingress: { enabled: true } } }, /needs a host/],
-    [{ brokers: { drain: true }, hooks: { enabled: false } }, /drain needs hooks/],
+    [{ ...OPEN, brokers: { drain: true }, hooks: { enabled: false } }, /drain needs hooks/],
     [{ brokers: { drain: true, replicas: 0 }, extraGroups: { b: {} } }, /extraGroups.b.replicas/],
-    [{ tls: { existingSecret: 'mine' } }, /tls.enabled=true/],
+    [{ tls: { enabled: false, existingSecret: 'mine' } }, /tls.enabled=true/],
+    [{ auth: { enabled: false }, externalAccess: { enabled: true } }, /networkPolicy.clients/],
+    [{ console: { enabled: true, login: false, service: { type: 'NodePort' } } }, /ingressContr/],
+    [{ auth: { existingSecret: 'a' }, nameServers: { external: ['a:1'] } }, /the same CA/],
+    [{ auth: { existingSecret: 'a' }, hooks: { enabled: false } }, /A hook makes the certificate/],
     [{ auth: { enabled: true }, hooks: { enabled: false } }, /A hook makes the passwords/],
     [{ monitoring: { prometheusRule: { enabled: true, without: ['X'] } } }, /no alert X/]
   ]
   for (const [values, message] of mistakes) t.throws(() => template(values), message)
+})
+
+t.test(
+  'by default, every server has accounts, TLS and a network policy',
+  needs('helm'),
+  async t => {
+    for (const externalAccess of [{}, { enabled: true, domain: 'mq.example.com' }]) {
+      const chart = render({ ...EVERY_PART, externalAccess })
+      for (const { kind, metadata, spec } of chart.all) {
+        if (kind !== 'StatefulSet' && kind !== 'Deployment') continue
+        const { name } = metadata
+        const pod = JSON.stringify(spec.template.spec)
+        t.match(pod, /"name":"ledgermq-credentials"/, name)
+        t.match(pod, /-Dtls.enable=true .*-Dtls.client.authServer=true/, name)
+        if (!name.endsWith('console')) t.match(pod, '-Dtls.server.mode=enforcing', name)
+        t.ok(chart.get('NetworkPolicy', name.replace('ledgermq', ''))['spec'], name)
+        const volumes = spec.template.spec.volumes.flatMap(({ secret }: Manifest) => secret ?? [])
+        for (const { secretName, items } of volumes)
+          if (secretName.endsWith('-certificate'))
+            t.notOk(items.some(({ key }: Manifest) => key === 'ca.key'))
+      }
+      t.match(chart.get('Secret')['stringData']['broker.conf'], /raftTlsRequired=true/)
+      t.match(chart.get('Secret', '-console')['stringData']['console.conf'], /loginRequired=true/)
+      const [servers] = planOf(chart).certificates
+      t.ok(servers?.hosts?.includes('ledgermq-proxy.default.svc'))
+      t.equal(servers?.hosts?.includes('*.mq.example.com'), 'domain' in externalAccess)
+    }
+  }
+)
+
+t.test(
+  'the default network policy admits outsiders only where the values invite them',
+  needs('helm'),
+  async t => {
+    const publicPorts = (values: Manifest): number[] =>
+      render(merged(EVERY_PART, values))
+        .all.flatMap(({ kind, spec }) => (kind === 'NetworkPolicy' ? (spec.ingress ?? []) : []))
+        .flatMap(({ from, ports }) => (from.length === 0 ? ports : []))
+        .map(({ port }) => port)
+    const exposed = {
+      externalAccess: { enabled: true },
+      amqp: { service: { type: 'LoadBalancer' } },
+      console: { ingress: { enabled: true, host: 'console.example.com' } }
+    }
+    t.strictSame(publicPorts({}), [])
+    t.strictSame(new Set(publicPorts(exposed)), new Set([10911, 10909, 9876, 5672, 8082]))
+    const networkPolicy = { clients: [], ingressControllers: [] }
+    t.strictSame(publicPorts({ ...exposed, networkPolicy }), [])
+  }
+)
+
+t.test('an open release is secured only by the steps of the README', needs('helm'), async t => {
+  const upgrade = (running: Rendered, next: Rendered): Promise<void> => {
+    const objects: Manifest = {
+      'statefulsets/ledgermq': running.get('StatefulSet'),
+      'networkpolicies/ledgermq': running.get('NetworkPolicy')['spec']
+    }
+    const api = { find: async (resource: string) => objects[resource] ?? null }
+    return assertGradualProtection({ api, plan: planOf(next) } as unknown as Hook)
+  }
+  const [open, secured] = [render(OPEN), render({})]
+  const keep =
+    'auth.enabled=false,tls.enabled=false,memberTls.generate=false,networkPolicy.enabled=false'
+  await t.rejects(upgrade(open, secured), new RegExp(`^.*"--set ${keep}"`))
+  await t.resolves(upgrade(open, open))
+  const steps = [
+    { ...OPEN, tls: { enforce: false, internal: false }, memberTls: { enforce: false } },
+    { ...OPEN, tls: { enforce: false }, memberTls: {} },
+    { auth: { requireRaftSecret: false }, networkPolicy: { clients: [{ podSelector: {} }] } }
+  ].map(values => render(values))
+  let running = open
+  for (const next of [...steps, secured]) {
+    await t.resolves(upgrade(running, next))
+    running = next
+  }
+  const tls = { verify: false }
+  const selfSigned = render({ ...OPEN, tls, hooks: { enabled: false } })
+  await t.rejects(upgrade(selfSigned, render({ ...OPEN, tls: {} })), /"--set tls.verify=false"/)
+  await t.resolves(upgrade(selfSigned, render({ ...OPEN, tls })))
 })

@@ -10,6 +10,7 @@ const PROGRAM = `${HOME}/ledgermq`
 const IMAGE_ENV = {
   HOME,
   ROCKETMQ_HOME: PROGRAM,
+  LEDGERMQ_PROTECTED_MODE: 'off',
   PATH: `${PROGRAM}/bin:${dirname(process.execPath)}:/usr/local/bin:/usr/bin:/bin`
 }
 

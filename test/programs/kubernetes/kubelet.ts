@@ -291,8 +291,12 @@ class PodRun {
     const { secret, projected, persistentVolumeClaim } = volume
     if (persistentVolumeClaim !== undefined) return true
     const directory = this.#source(volume)
-    const all = secret === undefined ? {} : this.#secret(secret.secretName)
-    const items: Manifest[] | undefined = secret?.items
+    const isOptional = secret?.optional === true
+    const isAbsent = isOptional && !this.#host.secrets.has(this.#key(secret.secretName))
+    const all = secret === undefined || isAbsent ? {} : this.#secret(secret.secretName)
+    const items: Manifest[] | undefined = secret?.items?.filter(
+      ({ key }: Manifest) => !isOptional || key in all
+    )
     const named = items?.map(({ key, path }) => [path, all[key]!.toString()] as const)
     const files = projected === undefined ? (named ?? Object.entries(all)) : await this.#account()
     mkdirSync(directory, { recursive: true })

@@ -2,7 +2,7 @@
  * Installs the chart's examples on a real control plane, with processes for containers, and changes
  * them under load. Exits 1 if a step or a send fails, or an acknowledged message is missing.
  *
- *   scripts/suite.sh kubernetes [kind] [company] [cloud] [secured] [outage]
+ *   scripts/suite.sh kubernetes [kind] [company] [cloud] [secured] [plain] [outage]
  *     [--earlier CLONE] [--definitions FOLDER]
  *
  * Needs root, iproute2, and these on the PATH: etcd, kube-apiserver, kube-controller-manager,
@@ -60,7 +60,7 @@ async function run(definitions: string[]): Promise<void> {
   const programs = { [ownVersion()]: process.cwd(), next: process.cwd(), ...earlier }
   const fixture = await Fixture.open(directory, definitions, programs)
   const usual = positionals.length === 0 && values.earlier === undefined
-  const names = usual ? ['kind', 'company', 'cloud', 'secured', 'outage'] : positionals
+  const names = usual ? ['kind', 'company', 'cloud', 'secured', 'plain', 'outage'] : positionals
   const execute = async (name: string): Promise<boolean> => {
     try {
       await SCENARIOS[name as keyof typeof SCENARIOS](fixture, values.earlier ?? '')

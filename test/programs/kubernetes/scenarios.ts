@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { Admin, type ClientOptions } from '../../../src/client/index.ts'
-import { shows, visitAmqp, visitConsole, visitMqtt } from './clients.ts'
+import { type Account, shows, visitAmqp, visitConsole, visitMqtt } from './clients.ts'
 import { exec, type Manifest, pathOf, pause, until } from './controlPlane.ts'
 import { CHART, type Fixture, S3_KEYS } from './fixture.ts'
 import { zoneOf } from './kubelet.ts'
@@ -12,6 +14,10 @@ const ODD_PASSWORD = 'a "b" \\c $d \'e\' `f` #g=h&'
 /** Default time after which Kubernetes notices a dead node, ms. */
 const UNNOTICED_MS = 50_000
 const OUTAGE_MS = 30_000
+
+/** The values that keep a release without protection. */
+const OPEN =
+  'auth.enabled=false,tls.enabled=false,memberTls.generate=false,networkPolicy.enabled=false'
 
 const example = (name: string): string[] => [CHART, '-f', `deploy/kubernetes/examples/${name}.yaml`]
 const set = (...values: string[]): string[] => values.flatMap(value => ['--set', value])
@@ -56,16 +62,50 @@ async function withAdmin<T>(way: ClientOptions, use: (admin: Admin) => Promise<T
   return use(admin).finally(() => admin.close())
 }
 
+/** Returns the path of the CA that a release has generated. */
+function generatedAuthority(fixture: Fixture, at: string): string {
+  const path = join(fixture.plane.directory, `generated-${at}.crt`)
+  writeFileSync(path, fixture.secret(at, 'ledgermq-server-certificate')['ca.crt']!)
+  return path
+}
+
+/** Returns the options with which the administrator of a release with default values connects. */
+function asAdmin(fixture: Fixture, at: string): ClientOptions & Account {
+  return {
+    nameServers: `ledgermq-namesrv.${at}.svc:9876`,
+    tls: { trustCertPath: generatedAuthority(fixture, at) },
+    accessKey: 'admin',
+    secretKey: fixture.secret(at, 'ledgermq-credentials')['admin-password']!
+  }
+}
+
+/** Checks that a release rejects a client without TLS, and one without an account. */
+async function rejectsStrangers(at: string, way: ClientOptions & Account): Promise<void> {
+  const { tls, accessKey, secretKey, ...open } = way
+  const status = (each: Admin) => each.brokers.raftStatus(`ledgermq.${at}.svc:10911`)
+  await withAdmin(way, status)
+  await assert.rejects(withAdmin({ ...open, accessKey, secretKey }, status), 'a client without TLS')
+  await assert.rejects(withAdmin({ ...open, tls: tls! }, status), 'a client without an account')
+}
+
 async function kind(fixture: Fixture): Promise<void> {
   const at = 'kind'
   await fixture.namespace(at)
   await fixture.step('install', null, () => fixture.helm('install', at, ...example(at), '--wait'))
   await fixture.step('helm test', null, () => fixture.helm('test', at))
-  await fixture.step('MQTT, console, KV table', null, async () => {
+  const admin = asAdmin(fixture, at)
+  const generated = (): Manifest[] =>
+    ['credentials', 'server-certificate', 'member-certificate'].map(name =>
+      fixture.secret(at, `ledgermq-${name}`)
+    )
+  const secrets = generated()
+  await fixture.step('MQTT, console, rejections, KV table', null, async () => {
     await fixture.rolledOut(at)
-    await visitMqtt('ledgermq-mqtt.kind.svc', 'Orders/1')
-    const secretKey = fixture.secret(at, 'ledgermq-credentials')['admin-password']!
-    await visitConsole('ledgermq-console.kind.svc', 'Orders', { accessKey: 'admin', secretKey })
+    await visitMqtt('ledgermq-mqtt.kind.svc', 'Orders/1', admin)
+    await visitConsole('ledgermq-console.kind.svc', 'Orders', admin)
+    await rejectsStrangers(at, admin)
+    const settings = await fixture.kubelets.exec(at, 'ledgermq-0', 'cat', '/tmp/broker.conf')
+    assert.match(settings, /^secretsKeyPath=/m)
     await keepsTable(fixture, at)
   })
   await fixture.step('a misspelt value is rejected', null, () =>
@@ -74,10 +114,11 @@ async function kind(fixture: Fixture): Promise<void> {
       /stroage/
     )
   )
-  const load = await new Load('Orders', [{ nameServers: 'ledgermq-namesrv.kind.svc:9876' }]).start()
+  const load = await new Load('Orders', [admin]).start()
   await fixture.step('one member to three', load, () =>
     fixture.helm('upgrade', at, ...example(at), ...set('brokers.replicas=3'))
   )
+  assert.deepEqual(generated(), secrets, 'the generated Secrets survive an upgrade')
   await fixture.step("the leader's volume is lost", load, async () => {
     const { name } = (await leaderOf(fixture, at))['metadata']
     // The pod has ended, and its successor has not started.
@@ -123,9 +164,7 @@ async function company(fixture: Fixture): Promise<void> {
         /ledgermq_raft_term/
       )
     assert.match(await fixture.kubelets.exec(at, 'ledgermq-0', 'mqadmin', 'check'), /^OK/)
-    const status = (each: Admin) => each.brokers.raftStatus('ledgermq.company.svc:10911')
-    await assert.rejects(withAdmin({ nameServers, ...admin }, status), 'a client without TLS')
-    await assert.rejects(withAdmin({ nameServers, tls }, status), 'a client without an account')
+    await rejectsStrangers(at, { nameServers, tls, ...admin })
   })
   const ways = [nameServers, 'ledgermq-proxy.company.svc:8080']
   const load = await new Load(
@@ -186,7 +225,7 @@ async function restore(fixture: Fixture, passwords: Manifest, stored: number): P
   await fixture.putSecret(at, 'passwords', passwords)
   await fixture.putSecret(at, 's3', S3_KEYS)
   const values = set(
-    'auth.enabled=true,auth.existingSecret=passwords,proxies.replicas=0,nameServers.replicas=1',
+    'tls.enabled=false,auth.existingSecret=passwords,proxies.replicas=0,nameServers.replicas=1',
     'restore.enabled=true,restore.source=s3://backups/ledgermq,restore.group=ledgermq',
     'restore.s3.existingSecret=s3,restore.s3.endpoint=http://s3.example.com:8333'
   )
@@ -268,20 +307,19 @@ async function cloud(fixture: Fixture): Promise<void> {
 async function secured(fixture: Fixture): Promise<void> {
   const at = 'secured'
   await fixture.namespace(at)
-  await fixture.issue(at, 'clients', 'company')
-  const values = set('proxies.replicas=0,topics[0].name=T,nameServers.minReadySeconds=10')
+  const values = set(OPEN, 'proxies.replicas=0,topics[0].name=T,nameServers.minReadySeconds=10')
   const upgrade = (...more: string[]) =>
     fixture.helm('upgrade', at, CHART, ...values, ...set(...more))
   await fixture.step('install', null, () => fixture.helm('install', at, CHART, ...values))
   const nameServers = 'ledgermq-namesrv.secured.svc:9876'
   const plain = await new Load('T', [{ nameServers }]).start()
-  values.push(...set('tls.enabled=true,tls.existingSecret=clients,memberTls.certManager=true'))
+  values.push(...set('tls.enabled=true,memberTls.generate=true'))
   await fixture.step('TLS is offered', plain, () =>
     upgrade('tls.enforce=false,tls.internal=false,memberTls.enforce=false')
   )
   await fixture.step('servers use it', plain, () => upgrade('tls.enforce=false'))
   await fixture.verify(plain)
-  const tls = { trustCertPath: await fixture.trust('company') }
+  const tls = { trustCertPath: generatedAuthority(fixture, at) }
   const encrypted = await new Load('T', [{ nameServers, tls }]).start()
   await fixture.step('TLS is enforced', encrypted, () => upgrade())
   await fixture.verify(encrypted)
@@ -310,7 +348,8 @@ async function outage(fixture: Fixture): Promise<void> {
     fixture.helm('upgrade', at, CHART, ...values, ...set(...more))
   const kubectl = (line: string) => exec('kubectl', ['-n', at, ...line.split(' ')])
   await fixture.step('install', null, () => fixture.helm('install', at, CHART, ...values))
-  const load = await new Load('T', [{ nameServers: 'ledgermq-namesrv.outage.svc:9876' }]).start()
+  const way = asAdmin(fixture, at)
+  const load = await new Load('T', [way]).start()
   await fixture.step('a mistake in the settings changes nothing', load, async () => {
     await assert.rejects(upgrade('brokers.config=flushDiskType=SYNC'))
     assert.match(await fixture.output(at, 'ledgermq-prepare'), /brokers.config: flushDiskType/)
@@ -347,7 +386,6 @@ async function outage(fixture: Fixture): Promise<void> {
     fixture.kubelets.restoreLost()
     await upgrade()
     await until('the Service in the route', async () => {
-      const way = { nameServers: 'ledgermq-namesrv.outage.svc:9876' }
       const { brokers } = await withAdmin(way, admin => admin.route('T'))
       return brokers[0]!.addresses.get(0) === 'ledgermq.outage.svc:10911'
     })
@@ -368,8 +406,19 @@ async function earlier(fixture: Fixture, clone: string): Promise<void> {
     withAdmin(way, admin => admin.createTopic('DefaultCluster', 'T')).then(() => true)
   )
   const load = await new Load('T', [way]).start()
+  await fixture.step('protection by the new defaults is rejected', load, async () => {
+    await assert.rejects(fixture.helm('upgrade', at, CHART, ...values))
+    assert.ok((await fixture.output(at, 'ledgermq-prepare')).includes(`--set ${OPEN}`))
+  })
   await fixture.step('upgrade, with larger disks', load, () =>
-    fixture.helm('upgrade', at, CHART, ...values, ...set('brokers.storage.size=120Gi'), '--wait')
+    fixture.helm(
+      'upgrade',
+      at,
+      CHART,
+      ...values,
+      ...set(OPEN, 'brokers.storage.size=120Gi'),
+      '--wait'
+    )
   )
   await fixture.step('KV table, helm test', load, async () => {
     await keepsTable(fixture, at)
@@ -379,4 +428,22 @@ async function earlier(fixture: Fixture, clone: string): Promise<void> {
   await fixture.helm('uninstall', at)
 }
 
-export const SCENARIOS = { kind, company, cloud, secured, outage, earlier }
+/** Follows the guide to install the plain manifests. */
+async function plain(fixture: Fixture): Promise<void> {
+  const at = 'default'
+  const kubectl = (line: string) => exec('kubectl', ['-n', at, ...line.split(' ')])
+  await fixture.step('kubectl apply', null, async () => {
+    await kubectl('apply -f deploy/kubernetes/secrets.yaml')
+    await kubectl('wait --for=condition=complete job/ledgermq-prepare --timeout=5m')
+    await kubectl('delete -f deploy/kubernetes/secrets.yaml')
+    await kubectl('apply -f deploy/kubernetes/ledgermq.yaml')
+    await kubectl('rollout status statefulset ledgermq')
+    await leaderOf(fixture, at)
+  })
+  await fixture.step('rejections', null, () =>
+    until('the rejections', () => rejectsStrangers(at, asAdmin(fixture, at)).then(() => true))
+  )
+  await kubectl('delete -f deploy/kubernetes/ledgermq.yaml')
+}
+
+export const SCENARIOS = { kind, company, cloud, secured, outage, plain, earlier }

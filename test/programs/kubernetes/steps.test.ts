@@ -1,5 +1,6 @@
 // tier: thorough (starts many brokers); needs: disk
 /** The steps of the chart's hooks, with real brokers and Kubernetes' objects in memory. */
+import { X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import { pipeline } from 'node:stream'
@@ -14,7 +15,7 @@ import {
 import { recordedGroups } from '../../../src/broker/cluster/registration/storedGroups.ts'
 import { Admin, Producer } from '../../../src/client/index.ts'
 import type { KubernetesApi } from '../../../src/launch/kubernetes/api.ts'
-import type { DesiredSet, Plan } from '../../../src/launch/kubernetes/hook.ts'
+import type { DesiredSet, Plan, Protection } from '../../../src/launch/kubernetes/hook.ts'
 import { chartSteps } from '../../../src/launch/kubernetes/steps.ts'
 import { Kubernetes } from '../../../src/launch/kubernetes.ts'
 import type { Platform } from '../../../src/platform/index.ts'
@@ -31,6 +32,15 @@ const eager: Platform = {
     ...platform.clock,
     after: (delayMs, callback) => platform.clock.after(delayMs === 1_000 ? 5 : delayMs, callback)
   }
+}
+
+const NO_PROTECTION: Protection = {
+  accounts: false,
+  requiresRaftSecret: false,
+  usesTls: false,
+  verifiesTls: false,
+  requiresMemberTls: false,
+  guessesClients: false
 }
 
 const claimOf = (storage: string) => ({
@@ -60,7 +70,11 @@ class Objects implements KubernetesApi {
     ]
     this.all.set('statefulsets/mq', {
       metadata: { name: 'mq', uid: 'first', annotations: { release: 'mq' }, managedFields },
-      spec: { replicas: 3, volumeClaimTemplates: storage === null ? [] : [claimOf(storage)] },
+      spec: {
+        replicas: 3,
+        template: { spec: {} },
+        volumeClaimTemplates: storage === null ? [] : [claimOf(storage)]
+      },
       status: { currentRevision: '1', updateRevision: '1' }
     })
     for (const ordinal of [0, 1, 2]) {
@@ -116,7 +130,15 @@ class Objects implements KubernetesApi {
 /** Runs a step or a command of mqadmin. Resolves to its output, or rejects with its error. */
 async function run(line: string, api: Objects, given: Partial<Plan>, env = {}): Promise<string> {
   const empty = { credentials: '', sets: [], deployments: [], groups: [], topics: [], users: [] }
-  const plan: Plan = { ...empty, selector: '', healthySeconds: 1e-6, timeoutSeconds: 600, ...given }
+  const plan: Plan = {
+    ...empty,
+    certificates: [],
+    protection: NO_PROTECTION,
+    selector: '',
+    healthySeconds: 1e-6,
+    timeoutSeconds: 600,
+    ...given
+  }
   let out = ''
   const write = (text: string): void => {
     out += text
@@ -271,7 +293,10 @@ t.test('a release removes a group only after its drain, and can cancel that', as
     const broker = await startBroker(t, { brokerName: name, namesrvAddr })
     await serving(broker)
     const labels = { 'app.kubernetes.io/component': `broker-${name}` }
-    api.all.set(`statefulsets/${name}`, { metadata: { name, labels } })
+    api.all.set(`statefulsets/${name}`, {
+      metadata: { name, labels },
+      spec: { template: { spec: {} } }
+    })
     return [{ name, members: 1, address: broker.address, spreads: false }, broker] as const
   }
   const [a] = await start('a')
@@ -317,7 +342,40 @@ t.test('passwords are made once, and differ', async t => {
   await run('prepare', api, { credentials: 'passwords' })
   await run('prepare', api, { credentials: 'passwords' })
   t.strictSame(api.changes, ['apply secrets/passwords as ledgermq'])
-  t.equal(new Set(Object.values(api.all.get('secrets/passwords')!['stringData'])).size, 3)
+  t.equal(new Set(Object.values(api.all.get('secrets/passwords')!['data'])).size, 3)
+})
+
+t.test('only a new group with accounts gets an encryption key', async t => {
+  const protection = { ...NO_PROTECTION, accounts: true }
+  for (const name of ['mq', 'new']) {
+    const api = new Objects('1Gi')
+    const groups = [{ name, members: 3, address: '', spreads: false }]
+    await run('secrets', api, { credentials: 'passwords', protection, groups })
+    t.equal('secrets.key' in api.all.get('secrets/passwords')!['data'], name === 'new', name)
+  }
+})
+
+t.test('a certificate is renewed for new names and with age, under the same authority', async t => {
+  const api = new Objects('1Gi')
+  const secret = (): Manifest => api.all.get('secrets/tls')!
+  const upgrade = async (...hosts: string[]): Promise<Manifest> => {
+    await run('prepare', api, { certificates: [{ secret: 'tls', purpose: 'servers', hosts }] })
+    return secret()['data']
+  }
+  const first = await upgrade('a.svc')
+  t.strictSame(await upgrade('a.svc'), first)
+  const second = await upgrade('a.svc', '10.0.0.1')
+  secret()['metadata'].annotations['ledgermq/issued'] = '2020-01-01T00:00:00Z'
+  const third = await upgrade('a.svc', '10.0.0.1')
+  t.not(third['tls.crt'], second['tls.crt'])
+  for (const data of [second, third]) {
+    const certificate = new X509Certificate(atob(data['tls.crt']))
+    t.equal(data['ca.crt'], first['ca.crt'])
+    t.ok(certificate.verify(new X509Certificate(atob(first['ca.crt'])).publicKey))
+    t.ok(certificate.checkHost('a.svc') && certificate.checkIP('10.0.0.1'))
+  }
+  delete secret()['data']['ca.key']
+  await t.rejects(upgrade('b.svc'), /lacks ca.key/)
 })
 
 t.test('groups get their users and topics, and a new one its share', async t => {

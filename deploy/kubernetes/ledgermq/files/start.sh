@@ -94,6 +94,8 @@ broker() {
   echo "leaderAddress=$leader:10911"
   echo "metricsPromExporterHost=$POD_IP"
   accounts
+  encryption_key=/etc/ledgermq-encryption/secrets.key
+  [ ! -f "$encryption_key" ] || echo "secretsKeyPath=$encryption_key"
   alternate raftPreviousSecret RAFT_ALTERNATE
   settings broker.conf
   echo "brokerIP1=$host"

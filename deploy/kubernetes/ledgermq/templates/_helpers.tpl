@@ -94,10 +94,50 @@ metadata:
 {{- end -}}
 {{- end }}
 
+{{- /* Name of the Secret with the certificate for clients that a hook generates; empty if it generates none. */}}
+{{- define "ledgermq.generatedTlsSecret" -}}
+{{- $tls := .Values.tls -}}
+{{- if and $tls.enabled .Values.hooks.enabled (not (or $tls.existingSecret $tls.certManager.issuerRef)) -}}
+{{- include "ledgermq.name" . }}-server-certificate
+{{- end -}}
+{{- end }}
+
 {{- /* Name of the Secret with the certificate for clients; empty without one. */}}
 {{- define "ledgermq.tlsSecret" -}}
 {{- if and .Values.tls.enabled (or .Values.tls.existingSecret .Values.tls.certManager.issuerRef) -}}
 {{- .Values.tls.existingSecret | default (printf "%s-tls" (include "ledgermq.name" .)) }}
+{{- else -}}
+{{- include "ledgermq.generatedTlsSecret" . }}
+{{- end -}}
+{{- end }}
+
+{{- /* The names of the Services, routes and externalAccess.domain, as a JSON array. */}}
+{{- define "ledgermq.hosts" -}}
+{{- $name := include "ledgermq.name" . -}}
+{{- $access := .Values.externalAccess -}}
+{{- $services := list (printf "%s-namesrv" $name) -}}
+{{- $hosts := list -}}
+{{- range include "ledgermq.groups" . | fromJsonArray }}{{ $services = append $services .name }}{{ end -}}
+{{- range include "ledgermq.deployments" . | fromJsonArray -}}
+{{- if ne .component "console" -}}
+{{- $services = append $services (printf "%s-%s" $name .component) -}}
+{{- range list .values.ingress .values.route }}{{ if and . .enabled .host }}{{ $hosts = append $hosts .host }}{{ end }}{{ end -}}
+{{- end -}}
+{{- end -}}
+{{- if and $access.enabled $access.domain }}{{ $hosts = append $hosts (printf "*.%s" $access.domain) }}{{ end -}}
+{{- $names := list -}}
+{{- range $services -}}
+{{- $host := printf "%s.%s.svc" . $.Release.Namespace -}}
+{{- $names = concat $names (list $host (printf "%s.%s" $host $.Values.clusterDomain)) -}}
+{{- end -}}
+{{- concat $names $hosts | toJson }}
+{{- end }}
+
+{{- /* Name of the Secret with the members' certificate that a hook generates; empty if it generates none. */}}
+{{- define "ledgermq.generatedMemberSecret" -}}
+{{- $tls := .Values.memberTls -}}
+{{- if and $tls.generate (not (or $tls.existingSecret $tls.certManager)) -}}
+{{- include "ledgermq.name" . }}-member-certificate
 {{- end -}}
 {{- end }}
 
@@ -105,7 +145,14 @@ metadata:
 {{- define "ledgermq.memberSecret" -}}
 {{- if or .Values.memberTls.existingSecret .Values.memberTls.certManager -}}
 {{- .Values.memberTls.existingSecret | default (printf "%s-members-tls" (include "ledgermq.name" .)) }}
+{{- else -}}
+{{- include "ledgermq.generatedMemberSecret" . }}
 {{- end -}}
+{{- end }}
+
+{{- /* Not empty if a part's Service can be reached from outside the cluster. The argument is its values. */}}
+{{- define "ledgermq.isExposed" -}}
+{{- if ne ((.service).type | default .serviceType | default "ClusterIP") "ClusterIP" }}true{{ end -}}
 {{- end }}
 
 {{- define "ledgermq.serviceAccount" -}}

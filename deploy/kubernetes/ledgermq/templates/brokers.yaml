@@ -11,8 +11,10 @@ metricsExporterType=PROM
 followStatefulSet=true
 # Clients connect to a Service that follows the leader, so a stopped leader only has to forward briefly.
 shutdownGraceSeconds=5
+{{- if not (or (include "ledgermq.generatedTlsSecret" (first .)) (include "ledgermq.generatedMemberSecret" (first .))) }}
 # By default, cert-manager renews 30 days ahead.
 certificateWarningDays=14
+{{- end }}
 {{- if $values.auth.enabled }}
 authenticationEnabled=true
 authorizationEnabled=true
@@ -86,12 +88,16 @@ readinessProbe:
 {{- $volumes := list }}
 {{- with include "ledgermq.memberSecret" $root }}
 {{- $mounts = append $mounts (dict "name" "members" "mountPath" "/etc/ledgermq-members" "readOnly" true) }}
-{{- $volumes = list (dict "name" "members" "secret" (dict "secretName" .)) }}
+{{- /* A generated Secret also has the key of the CA, which no pod gets. */}}
+{{- $items := list }}
+{{- range list "tls.key" "tls.crt" "ca.crt" }}{{ $items = append $items (dict "key" . "path" .) }}{{ end }}
+{{- $volumes = list (dict "name" "members" "secret" (dict "secretName" . "items" $items)) }}
 {{- end }}
-{{- with $root.Values.auth.encryptionSecret }}
+{{- /* Also without accounts: a store that was encrypted does not open without its key. */}}
+{{- $auth := $root.Values.auth }}
+{{- $keySecret := $auth.encryptionSecret | default $auth.existingSecret | default (printf "%s-credentials" (include "ledgermq.name" $root)) }}
 {{- $mounts = append $mounts (dict "name" "encryption" "mountPath" "/etc/ledgermq-encryption" "readOnly" true) }}
-{{- $volumes = append $volumes (dict "name" "encryption" "secret" (dict "secretName" . "items" (list (dict "key" "secrets.key" "path" "secrets.key")))) }}
-{{- end }}
+{{- $volumes = append $volumes (dict "name" "encryption" "secret" (dict "secretName" $keySecret "optional" (empty $auth.encryptionSecret) "items" (list (dict "key" "secrets.key" "path" "secrets.key")))) }}
 {{- $init := list }}
 {{- if $restore.enabled }}
 {{- $command := list "sh" "/etc/ledgermq/start.sh" "restore" "-d" ($restore.source | default $root.Values.backup.destination) }}

@@ -18,8 +18,25 @@
 {{- end -}}
 {{- end -}}
 {{- $credentials := ternary (include "ledgermq.credentials" .) "" (empty $values.auth.existingSecret) -}}
+{{- $certificates := list -}}
+{{- with include "ledgermq.generatedTlsSecret" . -}}
+{{- /* For kubectl port-forward, and the address that proxies advertise. */ -}}
+{{- $more := compact (list "localhost" "127.0.0.1" (get $values.proxies.config "remotingAccessAddr")) -}}
+{{- $hosts := concat (include "ledgermq.hosts" $ | fromJsonArray) $more ($values.tls.hosts | default list) | uniq -}}
+{{- $certificates = append $certificates (dict "secret" . "purpose" "servers" "hosts" $hosts) -}}
+{{- end -}}
+{{- with include "ledgermq.generatedMemberSecret" . -}}
+{{- $certificates = append $certificates (dict "secret" . "purpose" "members") -}}
+{{- end -}}
+{{- $usesTls := and $values.tls.enabled $values.tls.internal -}}
+{{- $protection := dict
+  "accounts" $values.auth.enabled "requiresRaftSecret" $values.auth.requireRaftSecret
+  "usesTls" $usesTls "verifiesTls" (and $usesTls $values.tls.verify)
+  "requiresMemberTls" (and $values.memberTls.enforce (not (empty (include "ledgermq.memberSecret" .))))
+  "guessesClients" (and $values.networkPolicy.enabled (not (hasKey $values.networkPolicy "clients")))
+-}}
 {{- $selector := printf "app.kubernetes.io/name=%s,app.kubernetes.io/instance=%s" .Chart.Name .Release.Name -}}
-{{- merge (dict "selector" $selector "credentials" $credentials "sets" $sets "deployments" $deployments "groups" $groups "topics" $values.topics "users" $values.users) (pick $values.hooks "healthySeconds" "timeoutSeconds") | toJson }}
+{{- merge (dict "selector" $selector "credentials" $credentials "certificates" $certificates "protection" $protection "sets" $sets "deployments" $deployments "groups" $groups "topics" $values.topics "users" $values.users) (pick $values.hooks "healthySeconds" "timeoutSeconds") | toJson }}
 {{- end }}
 
 {{- /* The configuration files that `prepare` validates, as JSON: src/launch/kubernetes/configs.ts. */}}
@@ -112,10 +129,18 @@ rules:
     resources: [services]
     resourceNames: {{ toJson $sets }}
     verbs: [get]
-  {{- with $plan.credentials }}
+  {{- if $plan.protection.guessesClients }}
+  - apiGroups: [networking.k8s.io]
+    resources: [networkpolicies]
+    resourceNames: {{ toJson $sets }}
+    verbs: [get]
+  {{- end }}
+  {{- $secrets := list $plan.credentials }}
+  {{- range $plan.certificates }}{{ $secrets = append $secrets .secret }}{{ end }}
+  {{- with compact $secrets }}
   - apiGroups: ['']
     resources: [secrets]
-    resourceNames: [{{ . }}]
+    resourceNames: {{ toJson . }}
     verbs: [get, create, patch]
   {{- end }}
 ---

@@ -11,10 +11,10 @@ egress:
   {{- end }}
 {{- end }}
 
-{{- /* One entry of `ingress`, or none without peers: an empty `from` would admit everybody. (list PEERS PORT ...) */}}
+{{- /* One entry of `ingress`, or none without peers: an empty `from` would admit everybody, as the peers "all" do. (list PEERS PORT ...) */}}
 {{- define "ledgermq.admit" -}}
 {{- if first . -}}
-- from: {{ toJson (first .) }}
+- from: {{ ternary list (first .) (kindIs "string" (first .)) | toJson }}
   ports: [{{ range $i, $port := rest . }}{{ if $i }}, {{ end }}{ port: {{ $port }} }{{ end }}]
 {{- end }}
 {{- end }}
@@ -39,23 +39,43 @@ spec:
 {{- $policy := .Values.networkPolicy }}
 {{- if $policy.enabled }}
 {{- $name := include "ledgermq.name" . }}
-{{- $clients := prepend $policy.clients (dict "podSelector" (dict "matchLabels" (dict "app.kubernetes.io/name" .Chart.Name))) }}
+{{- $clients := prepend (dig "clients" (list (dict "podSelector" dict)) $policy) (dict "podSelector" (dict "matchLabels" (dict "app.kubernetes.io/name" .Chart.Name))) }}
+{{- /* The source of a connection through a load balancer is unknown, so by default accounts protect an exposed port. */}}
+{{- $outsiders := ternary $clients "all" (hasKey $policy "clients") }}
+{{- $isExternal := .Values.externalAccess.enabled }}
+{{- /* The ports that admit everybody but have no accounts, by the value that names their peers. */}}
+{{- $unprotected := dict }}
+{{- $hasAccounts := .Values.auth.enabled }}
+{{- if and (not $hasAccounts) (or $isExternal (include "ledgermq.isExposed" .Values.nameServers)) }}{{ $_ := set $unprotected "clients" "the cluster" }}{{ end }}
 {{- range include "ledgermq.groups" . | fromJsonArray }}
 {{- $members := list (dict "podSelector" (dict "matchLabels" (include "ledgermq.selector" (list $ .component) | fromYaml))) }}
 ---
-{{ include "ledgermq.networkPolicy" (list $ .name .component (list (list $members 40911) (list $clients 10911 10909) (list $policy.monitoring 5557))) }}
+{{ include "ledgermq.networkPolicy" (list $ .name .component (list (list $members 40911) (list (ternary $outsiders $clients $isExternal) 10911 10909) (list $policy.monitoring 5557))) }}
 {{- end }}
 {{- if not .Values.nameServers.external }}
+{{- $isExposed := or $isExternal (not (empty (include "ledgermq.isExposed" .Values.nameServers))) }}
 ---
-{{ include "ledgermq.networkPolicy" (list $ (printf "%s-namesrv" $name) "namesrv" (list (list $clients 9876))) }}
+{{ include "ledgermq.networkPolicy" (list $ (printf "%s-namesrv" $name) "namesrv" (list (list (ternary $outsiders $clients $isExposed) 9876))) }}
 {{- end }}
 {{- range include "ledgermq.deployments" . | fromJsonArray }}
-{{- $rule := list (ternary list $clients (eq .component "console")) }}
+{{- $isConsole := eq .component "console" }}
+{{- $isExposed := not (empty (include "ledgermq.isExposed" .values)) }}
+{{- $hasEntrance := not (empty (or (.values.ingress).enabled (.values.route).enabled (and $isConsole $isExposed))) }}
+{{- if not (ternary .values.login $hasAccounts $isConsole) }}
+{{- if and $isExposed (not $isConsole) }}{{ $_ := set $unprotected "clients" (print "the " .component) }}{{ end }}
+{{- if $hasEntrance }}{{ $_ := set $unprotected "ingressControllers" (print "the " .component) }}{{ end }}
+{{- end }}
+{{- $rule := list (ternary list (ternary $outsiders $clients $isExposed) $isConsole) }}
 {{- range .ports }}{{ $rule = append $rule .port }}{{ end }}
 {{- $rules := list $rule }}
-{{- with .web }}{{ $rules = append $rules (list $policy.ingressControllers .port) }}{{ end }}
+{{- with .web }}{{ $rules = append $rules (list (dig "ingressControllers" (ternary "all" list $hasEntrance) $policy) .port) }}{{ end }}
 ---
 {{ include "ledgermq.networkPolicy" (list $ (printf "%s-%s" $name .component) .component $rules) }}
+{{- end }}
+{{- range $key, $part := $unprotected }}
+{{- if not (hasKey $policy $key) }}
+{{- fail (printf "Anyone outside Kubernetes could use %s without an account: name who may in networkPolicy.%s, or set networkPolicy.enabled=false" $part $key) }}
+{{- end }}
 {{- end }}
 {{- if .Values.backup.enabled }}
 ---
