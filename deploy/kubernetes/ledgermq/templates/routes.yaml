@@ -1,5 +1,12 @@
 {{- /* Ingresses and routes of the Gateway API, for console, gRPC and MQTT over WebSocket. */}}
 {{- $root := . }}
+{{- /*
+Annotations for ingress-nginx, whose defaults are 1 MiB and 60 s. It adds up all messages of a gRPC
+stream, so the proxy's own limits apply instead. A telemetry stream or an MQTT connection may be
+silent for hours. The console accepts 16 MiB.
+*/}}
+{{- $silence := dict "proxy-read-timeout" "86400" "proxy-send-timeout" "86400" }}
+{{- $nginx := dict "proxy" (merge (dict "proxy-body-size" "0") $silence) "mqtt" $silence "console" (dict "proxy-body-size" "16m") }}
 {{- range include "ledgermq.deployments" . | fromJsonArray }}
 {{- $component := .component }}
 {{- $name := printf "%s-%s" (include "ledgermq.name" $root) $component }}
@@ -12,10 +19,14 @@
 {{- with .values.ingress }}
 {{- if .enabled }}
 {{- $protocol := print (ternary "GRPC" "HTTP" $isGrpc) (ternary "S" "" $isTls) }}
+{{- $annotations := dict }}
+{{- range $key, $value := merge (dict "backend-protocol" $protocol) (get $nginx $component) }}
+{{- $_ := set $annotations (print "nginx.ingress.kubernetes.io/" $key) $value }}
+{{- end }}
 ---
 apiVersion: networking.k8s.io/v1
 kind: Ingress
-{{ include "ledgermq.metadata" (list $root $name $component (merge . (dict "annotations" (dict "nginx.ingress.kubernetes.io/backend-protocol" $protocol)))) }}
+{{ include "ledgermq.metadata" (list $root $name $component (merge . (dict "annotations" $annotations))) }}
 spec:
   {{- with .className }}
   ingressClassName: {{ quote . }}
