@@ -99,7 +99,8 @@ await main(async () => {
         rocketmqHome: environment.rocketmqHome,
         nameServers: namesrvAddr || undefined,
         mode: 'LOCAL' as const,
-        ownPorts
+        ownPorts,
+        brokerExposure: () => config.exposure
       }
       const { openProxy } = await import('./startup/proxyStart.ts')
       const proxyLogger = logging.logger('proxy')
