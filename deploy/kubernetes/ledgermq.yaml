@@ -242,7 +242,7 @@ stringData:
       printf %s "$value"
     }
     json() { printf '"%s"' "$(printf %s "$1" | sed 's/[\\"]/\\&/g')"; }
-    property() { printf '%s=%s\n' "$1" "$(printf %s "$2" | sed 's/\\/\\\\/g')"; }
+    property() { printf '%s=%s\n' "$1" "$(printf %s "$2" | sed "s/[\\#]/\\\\&/g; s/^[\"']/\\\\&/")"; }
   
     # previous NAME: prints the JSON field for a second valid password. Brokers have theirs in the log.
     previous() {
@@ -421,7 +421,7 @@ stringData:
       printf %s "$value"
     }
     json() { printf '"%s"' "$(printf %s "$1" | sed 's/[\\"]/\\&/g')"; }
-    property() { printf '%s=%s\n' "$1" "$(printf %s "$2" | sed 's/\\/\\\\/g')"; }
+    property() { printf '%s=%s\n' "$1" "$(printf %s "$2" | sed "s/[\\#]/\\\\&/g; s/^[\"']/\\\\&/")"; }
   
     # previous NAME: prints the JSON field for a second valid password. Brokers have theirs in the log.
     previous() {
@@ -594,7 +594,7 @@ stringData:
       printf %s "$value"
     }
     json() { printf '"%s"' "$(printf %s "$1" | sed 's/[\\"]/\\&/g')"; }
-    property() { printf '%s=%s\n' "$1" "$(printf %s "$2" | sed 's/\\/\\\\/g')"; }
+    property() { printf '%s=%s\n' "$1" "$(printf %s "$2" | sed "s/[\\#]/\\\\&/g; s/^[\"']/\\\\&/")"; }
   
     # previous NAME: prints the JSON field for a second valid password. Brokers have theirs in the log.
     previous() {

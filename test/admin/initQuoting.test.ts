@@ -13,7 +13,7 @@ import { consoleKeys } from '../../src/launch/startup/consoleSettings.ts'
 import { readTlsSettings } from '../../src/launch/startup/tlsSettings.ts'
 import { mqttKeys } from '../../src/mqtt/settings.ts'
 import { namesrvKeys } from '../../src/namesrv/config.ts'
-import { createRealPlatform } from '../../src/platform/index.ts'
+import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
 import { readSettings } from '../../src/protocol/index.ts'
 import { useQuickKeys } from '../helpers/quickKeys.ts'
 
@@ -79,7 +79,7 @@ for (const [index, value] of VALUES.entries())
     const settings = readSettings(read(folder, 'conf/console.properties'), consoleKeys)
     t.equal(settings.get('rocketmq.config.secretKey'), value)
     const users = join(folder, 'rocketmq-console/data/users.properties')
-    const accounts = new ConsoleAccounts(platform.clock, platform.disk, users)
+    const accounts = new ConsoleAccounts(platform.clock, platform.disk, users, silentLogger)
     t.has(await accounts.find('admin'), { secret: value, role: 'admin' })
   })
 

@@ -36,7 +36,7 @@ export async function readWhole(io: CommandIo, path: string): Promise<Buffer> {
 
 /**
  * Returns the text of a JSON file.
- * @throws CommandError if it has bytes of another encoding, or full-width punctuation in its syntax.
+ * @throws CommandError for another encoding, or full-width punctuation outside its strings.
  */
 export async function readJsonText({ platform }: CommandIo, path: string): Promise<string> {
   const text = await readText(platform.disk, path)

@@ -7,6 +7,8 @@ import {
   type KeyAndCertificate,
   makeAuthority,
   type Platform,
+  readPem,
+  readText,
   reasonOf
 } from '../../platform/index.ts'
 import { CommandError } from '../cli/errors.ts'
@@ -197,7 +199,7 @@ class Certificates {
   async prepare(company: NonNullable<InitRequest['company']> | null): Promise<void> {
     const draft = this.#draft
     if (company !== null) {
-      const read = async (path: string): Promise<string> => String(await draft.disk.readFile(path))
+      const read = (path: string): Promise<string> => readPem(draft.disk, path)
       await draft.putPair(COMPANY, { key: await read(company.key), cert: await read(company.cert) })
       const trusted = await read(company.ca)
       if (trusted.includes('PRIVATE KEY'))
@@ -278,7 +280,7 @@ class Draft {
   async read(name: string): Promise<string | null> {
     const path = this.path(name.replace(/^[^/]+/, folder => this.#moves.get(folder) ?? folder))
     if (this.#texts.has(name)) return this.#texts.get(name)!
-    return (await this.disk.exists(path)) ? String(await this.disk.readFile(path)) : null
+    return (await this.disk.exists(path)) ? await readText(this.disk, path) : null
   }
 
   async need(name: string): Promise<string> {

@@ -5,11 +5,11 @@ import {
   type Clock,
   type Disk,
   KeyedMutex,
+  type Logger,
+  LogOnce,
   Mutex,
   networkOf,
   pause,
-  type Logger,
-  LogOnce,
   readText
 } from '../../platform/index.ts'
 import { ConfigError, inFile, passwordKey, scanSettings } from '../../protocol/index.ts'
@@ -128,15 +128,15 @@ export interface UsersFile {
 
 /** @throws ConfigError if the whole file is in an encoding that cannot be read. */
 export function parseUsersFile(text: string): UsersFile {
-  const { entries, problems } = scanSettings(text, {}, () => PASSWORD)
+  const { entries, escaped, problems } = scanSettings(text, {}, () => PASSWORD)
   const accounts = new Map<string, Account>()
   const unclear: string[] = []
   for (const [written, value] of entries) {
     const name = written.trim()
     const [, secret = '', kind] = /^(.*?)(?:,([01]))?$/s.exec(value) ?? []
-    if (UNCLEAR_PASSWORD.test(value))
+    if (UNCLEAR_PASSWORD.test(escaped.get(written)!))
       unclear.push(
-        `${name}: write password,1 or password,0 with an ASCII comma, and without spaces or quotes. If these belong to the password, use its bcrypt hash`
+        `${name}: write password,1 or password,0 with an ASCII comma, and without spaces or quotes. If these belong to the password, write them as \\uXXXX`
       )
     // Skips lines whose password has not been filled in.
     else if (secret !== '')

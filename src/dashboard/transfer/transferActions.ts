@@ -1,10 +1,10 @@
 import { z } from 'zod'
 import { authCommands, listCommands } from '../../admin/index.ts'
 import {
-  SubscriptionGroupConfig,
-  TopicConfig,
   fileEncodingProblem,
-  jsonSyntaxProblem
+  jsonSyntaxProblem,
+  SubscriptionGroupConfig,
+  TopicConfig
 } from '../../protocol/index.ts'
 import {
   action,

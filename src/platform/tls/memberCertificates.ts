@@ -2,10 +2,12 @@
  * A cluster's own certificate authorities: that with which the members of a group authenticate each
  * other, and that with which clients verify the servers.
  */
+
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { isIP } from 'node:net'
 import { join } from 'node:path'
 import type { Disk } from '../disk.ts'
+import { readPem } from '../files/text.ts'
 import type { KeyAndCertificate } from './certificate.ts'
 import { NameRule, PEM, withoutBrackets } from './serverTrust.ts'
 
@@ -121,7 +123,7 @@ export async function writeMemberCertificates(
     )
   const isNewAuthority = renewsAuthority || !exists
   if (isNewAuthority) {
-    const before = exists ? ((await disk.readFile(certPath)).toString().match(PEM) ?? []) : []
+    const before = exists ? ((await readPem(disk, certPath)).match(PEM) ?? []) : []
     const created = await makeAuthority('members')
     const both = Buffer.from(created.cert + (before[0] ?? ''))
     if (exists) await disk.writeFileAtomic(join(directory, 'ca-both.pem'), both)
@@ -129,9 +131,9 @@ export async function writeMemberCertificates(
     await disk.writeFileAtomic(certPath, both)
     await disk.writeFileAtomic(keyPath, Buffer.from(created.key), SECRET_MODE)
   }
-  const [authority] = (await disk.readFile(certPath)).toString().match(PEM) ?? []
+  const [authority] = (await readPem(disk, certPath)).match(PEM) ?? []
   if (authority === undefined) throw new Error(`${certPath} has no certificate`)
-  const issuer = { cert: authority, key: (await disk.readFile(keyPath)).toString() }
+  const issuer = { cert: authority, key: await readPem(disk, keyPath) }
   for (const id of ids) {
     const { key, cert } = await issueCertificate(issuer, id)
     await disk.writeFileAtomic(join(directory, `${id}.key`), Buffer.from(key), SECRET_MODE)
@@ -164,7 +166,7 @@ export async function expiryOf(
 
 /** Reads the certificates of a PEM file. Rejects if it has none, or an invalid one. */
 export async function readCertificates(disk: Disk, path: string): Promise<X509Certificate[]> {
-  const certificates = (await disk.readFile(path)).toString().match(PEM)
+  const certificates = (await readPem(disk, path)).match(PEM)
   if (certificates === null) throw new Error('it has no certificate')
   return certificates.map(pem => new X509Certificate(pem))
 }

@@ -19,6 +19,8 @@ type SpecOfName = (name: string) => KeySpec | undefined
 export interface SettingsFile {
   /** Values of the valid lines, in the order of the file. The last of equal keys wins. */
   readonly entries: Map<string, string>
+  /** The same values with their escapes. */
+  readonly escaped: ReadonlyMap<string, string>
   /** A sentence for each invalid line, which begins with its number. */
   readonly problems: readonly string[]
 }
@@ -65,6 +67,7 @@ export function scanSettings(
 ): SettingsFile {
   const protecting = protectingNames(keys)
   const entries = new Map<string, string>()
+  const escaped = new Map<string, string>()
   const problems: string[] = []
   for (const line of linesOf(text)) {
     const spec = specOf(line.key)
@@ -75,10 +78,14 @@ export function scanSettings(
       (spec === undefined
         ? (appendedProblem(line) ?? nearMissProblem(line.rawLines[0]!, protecting))
         : valueProblem(line, value, spec))
-    if (problem === null) entries.set(line.key, unescapeContent(value.text).trim())
-    else problems.push(`line ${line.startingLineNumber}: ${problem}`)
+    if (problem !== null) {
+      problems.push(`line ${line.startingLineNumber}: ${problem}`)
+      continue
+    }
+    entries.set(line.key, unescapeContent(value.text).trim())
+    escaped.set(line.key, value.text.trim())
   }
-  return { entries, problems }
+  return { entries, escaped, problems }
 }
 
 function linesOf(text: string): PropertyNode[] {

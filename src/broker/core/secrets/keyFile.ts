@@ -1,5 +1,6 @@
 import { createCipheriv, createDecipheriv, createHmac } from 'node:crypto'
-import { type Disk, type Random, reasonOf } from '../../../platform/index.ts'
+import { type Disk, decodeText, isUtf16, type Random, reasonOf } from '../../../platform/index.ts'
+import { fileEncodingProblem } from '../../../protocol/index.ts'
 import { ENCRYPTED_PREFIX } from '../../../store/index.ts'
 
 /** A key must have at least this many characters; `openssl rand -base64 32` prints 44. */
@@ -17,6 +18,8 @@ export interface KeyFile {
   readonly keys: ReadonlyMap<string, Buffer>
   /** Ids of keys whose secrets the operator has given up. */
   readonly lost: ReadonlySet<string>
+  /** Ids of keys that only decrypt, because they may come from a comment: see `readKeyFile`. */
+  readonly misread?: ReadonlySet<string>
 }
 
 export const NO_KEYS: KeyFile = { keys: new Map(), lost: new Set() }
@@ -28,18 +31,36 @@ export async function readKeyFile(disk: Disk, path: string): Promise<KeyFile> {
   const bytes = await disk.readFile(path).catch((error: unknown) => {
     throw invalid(reasonOf(error))
   })
+  const text = decodeText(bytes)
+  const file = parseKeyFile(text)
+  // Release 0.6 read UTF-16 as UTF-8, and took the garbled line for a key. Secrets that it has
+  // encrypted need that key until the group has encrypted them again with the right one.
+  const former = isUtf16(bytes) ? parseKeyFile(String(bytes)) : null
+  if (former === null || typeof former === 'string') {
+    if (typeof file === 'string') throw invalid(fileEncodingProblem(text, true) ?? file)
+    return file
+  }
+  if (typeof file === 'string') return former
+  const keys = new Map([...file.keys, ...former.keys])
+  return { ...file, keys, misread: new Set(former.keys.keys()) }
+}
+
+/**
+ * Returns the problem if the text is invalid. A key may have undecodable bytes, as those of
+ * /dev/urandom do: the same bytes always give the same text.
+ */
+function parseKeyFile(text: string): KeyFile | string {
   const keys = new Map<string, Buffer>()
   const lost = new Set<string>()
-  for (const [at, raw] of String(bytes).split('\n').entries()) {
+  for (const [at, raw] of text.split('\n').entries()) {
     const line = raw.trim()
     if (line === '' || line.startsWith('#')) continue
     if (line.startsWith('lost ')) lost.add(line.slice('lost '.length).trim())
     else if (line.length < KEY_CHARACTERS_MIN)
-      throw invalid(`line ${at + 1} has fewer than ${KEY_CHARACTERS_MIN} characters`)
+      return `line ${at + 1} has fewer than ${KEY_CHARACTERS_MIN} characters`
     else keys.set(derived(line, 'id').toString('hex').slice(0, ID_CHARACTERS), derived(line, 'key'))
   }
-  if (keys.size === 0) throw invalid('it has no key; add one with "openssl rand -base64 32"')
-  return { keys, lost }
+  return keys.size === 0 ? 'it has no key; add one with "openssl rand -base64 32"' : { keys, lost }
 }
 
 function derived(line: string, purpose: string): Buffer {

@@ -62,7 +62,8 @@ export class Secrets {
 
   /** The keys in this member's file, in its order, as hexadecimal text. */
   get fileKeys(): string[] {
-    return [...this.#file.keys.values()].map(key => key.toString('hex'))
+    const { keys, misread } = this.#file
+    return [...keys].flatMap(([id, key]) => (misread?.has(id) ? [] : key.toString('hex')))
   }
 
   /** Id of the key that encrypts new secrets; '' if they are stored in clear. */
