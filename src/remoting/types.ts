@@ -167,8 +167,8 @@ export type ConnectionListener = (connection: Connection) => void
 export type CloseListener = (connection: Connection, reason: string) => void
 
 /**
- * A timeout that restarts whenever the connection receives bytes or sends a part of its backlog, for
- * requests that are large, or may queue behind large ones on a slow link.
+ * A timeout that restarts whenever the connection receives bytes or sends a part of its backlog,
+ * for requests that are large, or may queue behind large ones on a slow link.
  */
 export interface IdleTimeout {
   /** Time without progress, ms. */

@@ -5,12 +5,12 @@ import { createHmac } from 'node:crypto'
 import { once } from 'node:events'
 import { connect as connectHttp2 } from 'node:http2'
 import { promisify } from 'node:util'
-import { Client, credentials, status } from '@grpc/grpc-js'
+import { Client, type ClientReadableStream, credentials, status } from '@grpc/grpc-js'
 import t, { type Test } from 'tap'
 import { framed } from '../../src/proxy/grpc/messageReader.ts'
 import { makeTeams, secretOf, withUsers } from '../broker/features/accounts/teams.ts'
 import { startCluster } from '../client/cluster.ts'
-import { needs } from '../helpers/needs.ts'
+import { needs, thorough } from '../helpers/needs.ts'
 import { startProxy } from './rpcClient.ts'
 
 const MESSAGING = 'apache.rocketmq.v2.MessagingService'
@@ -60,6 +60,27 @@ t.test('a watching client learns that the proxy stops', async t => {
   await once(watch, 'data')
   const [[error]] = await Promise.all([once(watch, 'error'), proxy.stop()])
   t.same([states, error.code], [[1, 2], status.UNAVAILABLE])
+})
+
+t.test('1 500 cancelled calls fail neither an open call nor the next', thorough(), async t => {
+  // This proxy has no accounts, because the other closes anonymous connections after 10 s.
+  const client = connect(t, (await startProxy(t, cluster.nameServer)).port)
+  const watch = async (): Promise<ClientReadableStream<Buffer>> => {
+    const path = '/grpc.health.v1.Health/Watch'
+    const call = client.makeServerStreamRequest(path, same, same, textField(1, ''))
+    await once(call, 'data')
+    return call
+  }
+  const failures: unknown[] = []
+  const kept = (await watch()).on('error', error => failures.push(error))
+  const calls = await Promise.all(Array.from({ length: 1_500 }, watch))
+  const cancelled = calls.map(call => once(call, 'error'))
+  for (const call of calls) call.cancel()
+  await Promise.all(cancelled)
+  // The first may still use the old connection, and its response follows that of all resets.
+  for (let n = 0; n < 2; n++) (await watch()).on('error', () => {})
+  t.same(failures, [])
+  kept.cancel()
 })
 
 t.test('both versions of reflection respond in order, and know nothing of the cluster', async t => {

@@ -5,7 +5,9 @@ const [MAJOR = 0, MINOR = 0] = process.versions.node.split('.').map(Number)
 const HAS_OPTIONS = MAJOR > 22 || (MAJOR === 22 && MINOR >= 10)
 /** The limit that applies otherwise. */
 const NGHTTP2_LIMIT: ResetLimit = { streamResetBurst: 1_000, streamResetRate: 33 }
-/** Part of the limit that a client may use. nghttp2 also counts resets that Node.js does not report. */
+/**
+ * Part of the limit that a client may use. nghttp2 also counts resets that Node.js does not report.
+ */
 const USABLE_FRACTION = 0.8
 
 /** Streams that a client may reset at once, and then each second. */

@@ -64,8 +64,8 @@ export class HttpClient {
   }
 
   /**
-   * Rejects if the transfer stalls (see `RequestWatchdog`) or breaks. Retries a GET, HEAD or DELETE if the server has
-   * closed a reused connection instead of responding (RFC 9112, section 9.3.1).
+   * Rejects if the transfer stalls (see `RequestWatchdog`) or breaks. Retries a GET, HEAD or DELETE
+   * if the server has closed a reused connection instead of responding (RFC 9112, section 9.3.1).
    */
   async request(request: HttpRequest): Promise<HttpResponse> {
     // Each retry takes a connection from the pool, and a new connection is not retried.

@@ -7,8 +7,9 @@ import { transferredBytesOf } from '../sockets/sentBytes.ts'
 export const IDLE_TIMEOUT_MS = 15_000
 const CHECK_MS = 500
 /**
- * A server that trickles must not hold a request forever, and a slow link must not fail a large one.
- * So a request has this time, ms, and more for each byte: any average of 1 KB a second suffices.
+ * A server that trickles must not hold a request forever, and a slow link must not fail a large
+ * one. So a request has this time, ms, and more for each byte: any average of 1 KB a second
+ * suffices.
  */
 const REQUEST_MS = 300_000
 const REQUEST_MS_PER_BYTE = 1
@@ -26,8 +27,8 @@ export class RequestWatchdog {
   #elapsedMs = 0
 
   /**
-   * `proxiedBytes` is the size of a body that goes through a proxy, else 0. A proxy may accept it at
-   * once and forward it slowly, which this socket does not show.
+   * `proxiedBytes` is the size of a body that goes through a proxy, else 0. A proxy may accept it
+   * at once and forward it slowly, which this socket does not show.
    */
   constructor(clock: Clock, proxiedBytes: number, fail: (error: Error) => void) {
     this.#proxiedBytes = proxiedBytes

@@ -269,7 +269,8 @@ async function findTruncation(
  *
  * LevelDB does not sync a log that it closes, so a power loss can empty it and keep the next one.
  * The sequence alone does not show that, because the manifest's may count the lost batches. If the
- * log was empty all along, the later batches are dropped needlessly, and replayed from the Raft log.
+ * log was empty all along, the later batches are dropped needlessly, and replayed from the Raft
+ * log.
  */
 function followsTables(version: Version, logName: string, sequence: number): boolean {
   const isFirstLog = Number.parseInt(logName, 10) === version.logNumber

@@ -234,9 +234,9 @@ class LevelStore implements KeyValueStore {
 
   /**
    * Completes a write with `sync`, after which the Raft log may be trimmed. LevelDB syncs only its
-   * current log: neither the previous one, without which the write is dropped at the next start, nor
-   * the directory that names them. On macOS its fsync also ends in the drive's cache, which the sync
-   * of the directory empties (F_FULLFSYNC in fcntl(2)).
+   * current log: neither the previous one, without which the write is dropped at the next start,
+   * nor the directory that names them. On macOS its fsync also ends in the drive's cache, which the
+   * sync of the directory empties (F_FULLFSYNC in fcntl(2)).
    */
   async #syncEarlierWrites(): Promise<void> {
     const { disk } = this.#platform
