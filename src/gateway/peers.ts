@@ -24,12 +24,12 @@ export type Positions = Readonly<Record<string, number>>
  */
 interface GatewayCheckpoint {
   readonly round: number
-  /** Wall-clock time, ms; missing from older gateways. */
+  /** Wall-clock time, ms. The checkpoints that early releases have stored lack it. */
   readonly atMs?: number | undefined
   readonly positions: Positions
   /** The stored name of `Heartbeat.successor`. */
   readonly heir?: string
-  /** See `PeersHost`; missing from gateways of 0.4.0. */
+  /** See `PeersHost`. */
   readonly expiryMaxSeconds?: number | undefined
   /** See `PeersHost`. */
   readonly unread?: readonly string[] | undefined

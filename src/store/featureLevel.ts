@@ -50,7 +50,7 @@ export class FeatureLevel {
   }
 
   /**
-   * Raises the level of a new log to the base, or that of a log which 0.5.0 has left lower. Leader
+   * Raises the level of a new log to the base, or that of a log which an old release wrote. Leader
    * only. Rejects like `WritableStore.execute`.
    */
   async initialize(): Promise<void> {

@@ -213,12 +213,15 @@ export class Uploader {
     })
   }
 
+  /** Returns whether a segment is uploaded sorted. A repair keeps the layout of its record. */
+  isSorted(stored: StoredSegment | null): boolean {
+    return stored === null || stored.layout === 'sorted'
+  }
+
   /** `stored`: the segment's record, if it is being repaired. */
   #upload(head: TieredHead, range: EntryRange, stored: StoredSegment | null) {
     const attempts = this.#attempts.of(head.folder, range.first, stored)
-    // Below level 4, a leader of 0.5.0 would leave sorted parts out of its restore points.
-    const isSorted = stored ? stored.layout === 'sorted' : this.#host.featureLevel.current >= 4
-    return uploadSegment(this.#host, this.#bucket, head, range, attempts, isSorted)
+    return uploadSegment(this.#host, this.#bucket, head, range, attempts, this.isSorted(stored))
   }
 
   /** Leftover chunks are deleted when the segment expires. */

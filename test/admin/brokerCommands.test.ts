@@ -168,7 +168,7 @@ t.test('a change waits for a broker group that is electing its leader', async t 
   const missed = /b: no leader; the other broker groups were reached/
   t.match(await run('updateTopic -t T -c C', leaderless), { status: 1, err: missed })
   t.strictSame(a.asked.splice(0), ['0 17 8 6'])
-  const err = /b: no leader; b may still delete T and its messages/
+  const err = /b: no leader(?!.*may still delete)/
   t.match(await run('deleteTopic -t T -c C', leaderless), { status: 1, out: '', err })
   const deleted = String(RequestCode.DELETE_TOPIC_IN_NAMESRV)
   t.ok(a.asked.splice(0).includes(`0 ${deleted}`), 'nobody is sent to those that deleted it')

@@ -27,7 +27,7 @@ t.test('a leader raises a lower level to 4, although members are down', async t 
   await featureLevel.initialize()
   await featureLevel.initialize()
   t.strictSame([featureLevel.current, log.entries.length], [4, entries + 1])
-  t.equal(store.tables.values('featureLevel').get('4'), '', 'as 0.5.0 reads it')
+  t.equal(store.tables.values('featureLevel').get('4'), '', 'as the last release reads it')
 })
 
 t.test('an operator raises the level only while all members are connected and have it', async t => {

@@ -5,12 +5,19 @@ import { StoredBytes } from '../../src/store/backup/storedBytes.ts'
 import { planBackupRestore } from '../../src/store/index.ts'
 import { isWhole, targetOf } from '../programs/sim/tiered.ts'
 import { message, pull, send } from '../store/helpers.ts'
-import { A_SEGMENT, names, onCluster, readAll, SEGMENT_BYTES, startAtLevel3 } from './onCluster.ts'
+import {
+  A_SEGMENT,
+  names,
+  onCluster,
+  readAll,
+  SEGMENT_BYTES,
+  uploadInLogOrder
+} from './onCluster.ts'
 
 const MANY = 2 * A_SEGMENT
 
 t.test('a folder with both layouts is repaired, restored, read and indexed', t => {
-  startAtLevel3(t)
+  const upgrade = uploadInLogOrder(t)
   return onCluster(t, { pointMs: 2_000 }, async fixture => {
     const { bucket, store } = fixture
     const { tiered } = store.tables
@@ -25,8 +32,8 @@ t.test('a folder with both layouts is repaired, restored, read and indexed', t =
     }
     store.configure({ fileReservedMs: Number.POSITIVE_INFINITY })
     await fill()
-    t.strictSame(objects('sorted/log'), [], 'nothing is sorted before the level is confirmed')
-    t.equal(await store.featureLevel.upgrade(), null)
+    t.strictSame(objects('sorted/log'), [], 'nothing is sorted before the upgrade')
+    upgrade()
     await fill()
     const layouts = tiered.segments.map(({ layout }) => layout)
     t.strictSame([...new Set(layouts)], [undefined, 'sorted'])
@@ -53,7 +60,7 @@ t.test('a folder with both layouts is repaired, restored, read and indexed', t =
 })
 
 t.test('a segment whose upload began in log order is sorted, in the same folder', t => {
-  startAtLevel3(t)
+  const upgrade = uploadInLogOrder(t)
   return onCluster(t, {}, async fixture => {
     const { bucket, store } = fixture
     const { folder } = store.tables.tiered.head!
@@ -61,7 +68,7 @@ t.test('a segment whose upload began in log order is sorted, in the same folder'
     bucket.kept = (name, bytes) => (name.includes('/index/') ? Buffer.alloc(1) : bytes)
     await fixture.send('T', MANY)
     await fixture.until('a part', () => bucket.names(`${folder}/sums`).length > 0)
-    await store.featureLevel.upgrade()
+    upgrade()
     await fixture.until('a sorted one', () => bucket.names(`${folder}/sorted/sums`).length > 0)
     await store.raft.transferLeadership()
     await fixture.until('a leader', () => fixture.cluster.leader() !== null)

@@ -3,9 +3,9 @@ import type { Test } from 'tap'
 import { findings } from '../../src/broker/admin/conditions/index.ts'
 import type { Broker } from '../../src/broker/index.ts'
 import { newTopic } from '../../src/broker/metadata/topics/index.ts'
-import { FeatureLevel } from '../../src/store/featureLevel.ts'
 import type { WritableStore } from '../../src/store/index.ts'
 import { QueueDamagedError } from '../../src/store/queues/queueFiles.ts'
+import { Uploader } from '../../src/tiered/uploader.ts'
 import type { SimBucket } from '../programs/sim/bucket.ts'
 import type { SimGroup } from '../programs/sim/group.ts'
 import type { Machine } from '../programs/sim/machine.ts'
@@ -145,9 +145,12 @@ export function names(name: string, from: number, to: number): string[] {
   return Array.from({ length: to - from }, (_, i) => `${name}${from + i}`)
 }
 
-/** Lets the test's groups start like those that 0.5.0 leads below feature level 4. */
-export function startAtLevel3(t: Test): void {
-  t.capture(FeatureLevel.prototype, 'initialize', async () => {})
+/**
+ * Lets the test's groups upload in log order, as versions before 0.5.0 did. Returns a function that
+ * ends this.
+ */
+export function uploadInLogOrder(t: Test): () => void {
+  return t.capture(Uploader.prototype, 'isSorted', () => false).restore
 }
 
 /** The simulation's checks run too. */

@@ -1,7 +1,7 @@
 // tier: thorough (takes seconds)
 import t from 'tap'
 import { messagesOf, pull } from '../store/helpers.ts'
-import { A_SEGMENT, byKey, names, onCluster, readAll, startAtLevel3 } from './onCluster.ts'
+import { A_SEGMENT, byKey, names, onCluster, readAll, uploadInLogOrder } from './onCluster.ts'
 
 const MANY = 3 * A_SEGMENT
 
@@ -110,7 +110,7 @@ for (const parts of ['log', 'sorted/log'])
   t.test(
     `a damaged object in ${parts} is never delivered or skipped, and statistics do without it`,
     t => {
-      if (parts === 'log') startAtLevel3(t)
+      if (parts === 'log') uploadInLogOrder(t)
       return onCluster(t, {}, async fixture => {
         await fixture.send('Gone', 1)
         const [gone] = messagesOf(await pull(fixture.store, { topic: 'Gone' }))

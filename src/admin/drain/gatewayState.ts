@@ -32,7 +32,7 @@ export interface Heartbeat {
   readonly round: number
   readonly atMs?: number
   readonly positions: Readonly<Record<string, number>>
-  /** Missing from gateways of 0.4.0. */
+  /** Only a running MQTT gateway reports these. */
   readonly unread?: readonly string[]
   readonly isAlive: boolean
 }
@@ -128,9 +128,7 @@ export const gatewayHomes: ToolStep = {
         await homes.record(brokerName)
         const target = targets[0]!
         const config = (await callLeader(context, brokerName, at => topics.all(at))).get(topic)
-        // A broker of 0.5.0 ignores `ifAbsent`.
-        if (config && !(await callLeader(context, target, at => topics.all(at))).has(topic))
-          await callLeader(context, target, at => topics.putIfAbsent(at, config))
+        if (config) await callLeader(context, target, at => topics.putIfAbsent(at, config))
         await homes.fence(home, target)
         home = await homes.find(brokerName)
       }

@@ -312,8 +312,8 @@ export class Admin {
       const response = await this.caller
         .request(reached, RequestCode.DELETE_TOPIC_IN_BROKER, fields)
         .catch(error => void errors.push(error))
-      // A broker of 0.5.0 records the deletion without saying for which groups.
-      const recorded = response?.header.pendingGroups?.split(';')
+      // If the response was lost, the broker may have recorded the deletion for any of the groups.
+      const recorded = response && (response.header.pendingGroups ?? '').split(';')
       pending = [...failures.keys()].filter(name => recorded?.includes(name) !== false)
       for (const name of recorded ?? []) failures.delete(name)
     }

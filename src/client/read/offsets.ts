@@ -310,7 +310,7 @@ async function requestProgress(
   )
   if (response.code === ResponseCode.QUERY_NOT_FOUND) return null
   const { offset } = succeeded(address, response).header
-  // Older brokers respond without a body.
+  // RocketMQ's brokers respond without a body.
   const inFlight = response.body === null ? [] : response.decodeBody().ranges
   return { offset, inFlight }
 }

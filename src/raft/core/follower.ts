@@ -396,7 +396,6 @@ function appendReply(
     applied: s.appliedIndex,
     freePermille: s.freePermille,
     trimTo: s.trimTo,
-    diskOk: s.syncMs < s.slowDiskMs,
     syncMs: s.syncMs,
     rank: s.rank,
     streamSeq,

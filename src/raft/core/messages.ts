@@ -151,8 +151,6 @@ export interface AppendReplyMessage {
    * has enough.
    */
   readonly trimTo: number
-  /** Whether `syncMs` is below `slowDiskMs`. 0.5.0 takes a `syncMs` of 0 for slow without it. */
-  readonly diskOk: boolean
   /** Latency of the sender's disk, as in the event `storageLatency`. */
   readonly syncMs: number
   readonly rank: Rank

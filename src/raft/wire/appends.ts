@@ -90,7 +90,7 @@ export function encodeAppendReply(message: AppendReplyMessage): Buffer {
   writer.uint(10, message.logStart)
   writer.uint(11, message.applied)
   writer.uint(12, message.freePermille)
-  writer.bool(13, message.diskOk)
+  // Field 13 is reserved: earlier versions send a flag in it.
   writer.uint(14, message.streamSeq)
   writer.uint(15, message.incarnation)
   writer.string(16, message.nodeUid)
@@ -120,7 +120,6 @@ export function decodeAppendReply(header: Buffer): AppendReplyMessage {
     applied: 0,
     freePermille: 0,
     trimTo: 0,
-    diskOk: false,
     syncMs: 0,
     rank: 0,
     streamSeq: 0,
@@ -142,7 +141,6 @@ export function decodeAppendReply(header: Buffer): AppendReplyMessage {
     else if (field === 10) message.logStart = reader.uint()
     else if (field === 11) message.applied = reader.uint()
     else if (field === 12) message.freePermille = reader.uint()
-    else if (field === 13) message.diskOk = reader.bool()
     else if (field === 14) message.streamSeq = reader.uint()
     else if (field === 15) message.incarnation = reader.uint()
     else if (field === 16) message.nodeUid = reader.string()

@@ -4,7 +4,7 @@ export const WIRE_PROTOCOL = 1
 
 /** Bits of what a member's version supports. */
 export const Capability = {
-  /** The bits that 0.5.0 announces, which is the oldest supported version: feature level 4. */
+  /** Feature level 4, which every log has. The last release expects exactly these bits. */
   base: 3111
 } as const
 export const OWN_CAPABILITIES: number = Object.values(Capability).reduce((all, bit) => all | bit, 0)
@@ -60,7 +60,7 @@ const helloTable = {
   segmentBytes: ['uint64', 20],
   /** Random id of the sender's process, because two processes may have copies of one directory. */
   processId: ['string', 21],
-  /** Time since that process opened its node. Version 0.5.0 uses field 23. */
+  /** Time since that process opened its node. Field 23 is reserved. */
   aliveMs: ['uint64', 22],
   /** Random number of the sender for this connection; '' without a secret. */
   nonce: ['string', 24],
@@ -102,7 +102,7 @@ const pongTable = {
   diskBytes: ['uint64', 2],
   /** `RaftOptions.settings`. Unlike a Hello, a pong is recent and goes only to members. */
   settings: ['string', 3],
-  /** As in the Hello, because `brokerIP1` can change at run time; '' from version 0.5.0. */
+  /** As in the Hello, because `brokerIP1` can change at run time. */
   brokerAddress: ['string', 4],
   internalAddress: ['string', 5]
 } as const

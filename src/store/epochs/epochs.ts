@@ -4,7 +4,7 @@
  * that no other branch of the log has used.
  */
 import { SystemTopic } from '../../protocol/index.ts'
-import type { DenseFork } from './denseForks.ts'
+import type { DenseFork } from '../migrations/denseForks.ts'
 
 export const EPOCHS_NAMESPACE = 'epochs'
 const DUE_KEY = 'due'
@@ -71,7 +71,7 @@ export class EpochTable {
 
   /** Applies the entry that marks a fork. A leap that is still due covers this fork too. */
   forked(timeMs: number): void {
-    // Members of 0.5.0 store the same bytes.
+    // Members compare hashes of their states, so all versions must store the same bytes.
     if (this.due === null) this.#put(DUE_KEY, JSON.stringify({ offsets: 'leap', timeMs }))
   }
 

@@ -37,8 +37,6 @@ export interface RunRecord {
   lastPosition: number
   beginTime: number
   endTime: number
-  /** Tells 0.5.0 that the file has checksums, as every file does. */
-  checked: boolean
 }
 
 /** The run's file is damaged and is being rebuilt from the log. The caller should retry. */

@@ -502,7 +502,7 @@ export class KeyIndex implements KeySink {
     const merged = await mergeRuns(this.#disk, streams, path, sequence, start, summary)
     await this.#disk.syncDirectory(this.#directory)
     const { records, range } = merged
-    const run = { sequence, level, records, completeIndex, ...range, checked: true }
+    const run = { sequence, level, records, completeIndex, ...range }
     if (summary !== null) this.#summaries.set(run, summary)
     return run
   }

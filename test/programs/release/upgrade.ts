@@ -12,8 +12,8 @@ import { buildDefaultClients } from '../interop/defaultClients.ts'
 import { PLAIN_HELP, runOnCluster } from '../production/environment.ts'
 import { testUpgrade } from './upgradeCases.ts'
 
-/** Commit of the last release, 0.5.0. */
-const RELEASE = '90d35d1748aed2e1670306f4c34cac6fe6c06d27'
+/** Commit of the last release, 0.6.0. */
+const RELEASE = 'efd3f5913e4c9dfabf68f0ff8c10e9bcc8539cdd'
 const ARCHIVE_BYTES_MAX = 256 * 1024 * 1024
 const JAVA_CLIENT = '4.9.8'
 /** Each leader's shutdown takes 35 s, and the machine may be slow. */

@@ -101,7 +101,6 @@ const messages: Message[] = [
     applied: 8,
     freePermille: 999,
     trimTo: 1_073_741_824,
-    diskOk: true,
     syncMs: 12,
     rank: 6,
     streamSeq: 10,

@@ -103,7 +103,7 @@ export class Handshakes {
   }
 
   recordReport(id: string, { diskBytes, settings, ...addresses }: PeerReport): void {
-    if (addresses.brokerAddress !== '') this.#recordAddresses(id, addresses)
+    this.#recordAddresses(id, addresses)
     const known = this.announcedBy(id)
     this.#announced.set(id, { ...known, diskBytes: diskBytes || known.diskBytes, settings })
   }
@@ -217,7 +217,7 @@ export function factsOf(hello: Hello): HelloFacts {
   return { ...hello, memberRole: ROLE_NAMES[hello.memberRole] ?? 'none' }
 }
 
-/** Rejects versions before 0.5.0, which cannot apply a log at feature level 4. */
+/** Rejects a member that lacks the feature level of every log, and would misread entries. */
 function checkVersion({ nodeId, capabilities }: Hello): HandshakeRejection | null {
   if ((capabilities & Capability.base) === Capability.base) return null
   const remark = `${nodeId} runs a version before 0.5.0: upgrade all members to 0.5.0 first`

@@ -1,6 +1,6 @@
 /**
  * Reads the records of 0.3.0 and 0.4.0 about queues that did not leap at a fork. Such a queue stays
- * without a gap until the next fork, so members of both versions agree on its next offset.
+ * without a gap until the next fork, because the offsets of its stored messages cannot change.
  */
 import { isGroupTopic, isLightQueue, isSystemTopic } from '../../protocol/index.ts'
 
