@@ -99,7 +99,6 @@ const MESSAGES: Record<Message['type'], Record<string, fc.Arbitrary<unknown>>> =
     ...numbers('freePermille trimTo syncMs streamSeq incarnation'),
     result: upTo(5),
     rank: upTo(1),
-    diskOk: bool,
     nodeId: text,
     nodeUid: text
   },

@@ -140,7 +140,7 @@ t.test('peers that may connect to a node', async t => {
     const cases: [Partial<Hello>, number | null, RegExp][] = [
       [{ group: 'Other' }, WireRejectCode.group, /group Other/],
       [{ protocol: 9 }, WireRejectCode.protocol, /protocol 9/],
-      [{ capabilities: 1063 }, WireRejectCode.protocol, /upgrade all members to 0\.5\.0 first/],
+      [{ capabilities: 1063 }, WireRejectCode.protocol, /without feature level 4: stop all/],
       [{ nodeId: other, clusterId: 'beef' }, null, /group beef/],
       [{ nodeId: 'n9' }, null, /n9 is not a member/],
       [{ nodeId: node.id }, null, /not the node that was expected/],

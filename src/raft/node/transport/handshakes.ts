@@ -220,6 +220,6 @@ export function factsOf(hello: Hello): HelloFacts {
 /** Rejects a member that lacks the feature level of every log, and would misread entries. */
 function checkVersion({ nodeId, capabilities }: Hello): HandshakeRejection | null {
   if ((capabilities & Capability.base) === Capability.base) return null
-  const remark = `${nodeId} runs a version before 0.5.0: upgrade all members to 0.5.0 first`
+  const remark = `${nodeId} runs a version without feature level 4: stop all members, and start them with the new version`
   return { code: WireRejectCode.protocol, remark }
 }

@@ -1,0 +1,43 @@
+// tier: default
+/** The directories that `mqadmin init` of a release wrote can still be changed with it. */
+import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { initCluster } from '../../../src/admin/init/initCluster.ts'
+import { machineFiles } from '../../../src/admin/init/templates.ts'
+import { platform } from '../../broker/helpers.ts'
+import { FOLDER, unpacked } from './archives.ts'
+
+const SECRETS = ['authorities/servers/ca.key', 'authorities/members/broker-a/ca.key']
+
+const settingsIn = (text: string): string[] => text.match(/^[^#\n].*/gm) ?? []
+
+const names = readdirSync(FOLDER).filter(name => name.endsWith('-init.tgz'))
+t.ok(names.length > 0, 'there is an archive')
+
+for (const name of names)
+  t.test(`${name}: a machine is replaced, and secrets and authorities stay`, async t => {
+    const directory = join(unpacked(name.replace('.tgz', '')), 'prod')
+    const read = (path: string): string => readFileSync(join(directory, path), 'utf8')
+    const { passwords, secretsKey } = JSON.parse(read('cluster.json'))
+    const keys = SECRETS.map(read)
+    // The first machine runs a name server, so most files change.
+    const addresses = ['10.0.0.14', '10.0.0.12', '10.0.0.13']
+    const { layout, machines, warnings } = await initCluster(platform, {
+      directory,
+      machines: addresses
+    })
+    t.strictSame(warnings, [])
+    t.has(layout, { passwords, secretsKey, gateways: ['proxy', 'mqtt', 'amqp'] })
+    t.strictSame(SECRETS.map(read), keys)
+    t.strictSame(
+      machines.map(({ address }) => address),
+      addresses
+    )
+    for (const machine of machines) {
+      // `init` takes a line that differs from today's template for an edit, and keeps it. So a
+      // change of the templates fails here until it also updates the directories of releases.
+      for (const [path, text] of machineFiles(layout, machine, join(directory, machine.folder)))
+        t.strictSame(settingsIn(read(join(machine.folder, path))), settingsIn(text), path)
+    }
+  })
