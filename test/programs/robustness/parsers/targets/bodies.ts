@@ -22,7 +22,7 @@ import type { SeededRandom } from '../../../../helpers/seededRandom.ts'
 import { hostileBody } from '../../hostile.ts'
 import { commandIn, recordedExchanges } from '../../recorded.ts'
 import { type Parser, repeated, spliced } from '../parser.ts'
-import { JSON_WORDS, sampleHost, sampleProperties, variedJson } from '../samples.ts'
+import { JSON_WORDS, sampleHost, sampleProperties, variedJson, withUint32 } from '../samples.ts'
 
 const LITE_ACKS_MAX = 1_024
 
@@ -131,9 +131,12 @@ export const parsers: readonly Parser[] = [
         body: random.bytes(random.below(20)),
         account: ''
       }
-      const empty = encodeGatewayStore(head, [])
-      const one = encodeGatewayStore(head, [message]).subarray(empty.length)
-      return Buffer.concat([empty, repeated(one, bytes)])
+      const one = encodeGatewayStore(head, [message]).subarray(encodeGatewayStore(head, []).length)
+      const messages = repeated(one, bytes)
+      // Gateways up to 0.6.0 omit the count.
+      const messageCount = random.maybe(messages.length / one.length)
+      const json = GatewayHead.encode({ ...head, messageCount })
+      return Buffer.concat([withUint32(Buffer.alloc(4), 0, json.length), json, messages])
     },
     parse: decodeGatewayStore,
     handled: [ProtocolError]

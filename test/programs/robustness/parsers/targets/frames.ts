@@ -26,6 +26,8 @@ import { inChunks, MIB, type Parser, repeated, runOf, type Turn } from '../parse
 import { JSON_WORDS, variedJson, withUint32 } from '../samples.ts'
 
 const PREFIX_BYTES = 8
+/** A server rejects a longer header without parsing it. */
+const SERVER_HEADER_BYTES_MAX = MIB
 const BINARY_FIXED_BYTES = 21
 const BINARY_FIELDS = ['\x00\x05§\x00\x00\x00\x01v', '\x00\x01a\x00\x00\x00\x011']
 
@@ -45,6 +47,7 @@ const hot = commands.filter(({ code }) => SENDS.includes(code) || code === Reque
 
 /** Reads a header in the hot path's way and in the general one, as a broker does if that fails. */
 function readHeader(frame: Frame): void {
+  if (frame.header.length > SERVER_HEADER_BYTES_MAX) return
   const code = peekCode(frame)
   if (SENDS.includes(code)) scanSendHeader(frame, frame.end % 2 === 0 ? send : job, signed)
   else if (code === RequestCode.PULL_MESSAGE) scanPullHeader(frame, pull)
@@ -75,7 +78,7 @@ function headerParser(
 ): Parser {
   return {
     name,
-    bytesMax: FRAME_BYTES_MAX - PREFIX_BYTES,
+    bytesMax: SERVER_HEADER_BYTES_MAX,
     sample(random, bytes) {
       const command = random.pick(random.chance(1 / 2) ? hot : commands)
       const extFields = { ...command.extFields }
