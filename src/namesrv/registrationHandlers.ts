@@ -235,7 +235,7 @@ type Tables = Pick<Registration, 'version' | 'topics' | 'badTopics' | 'filterSer
 /** Approximate memory of a topic in a parsed registration. */
 const PARSED_TOPIC_BYTES = 160
 /** Memory that a name server needs for each topic of a registration while it reads that, bytes. */
-const DECODING_TOPIC_BYTES = 1_536
+const DECODING_TOPIC_BYTES = 2_048
 /** Smaller bodies are parsed each time. */
 const CACHE_BODY_BYTES_MIN = 4_096
 

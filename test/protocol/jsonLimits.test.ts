@@ -27,7 +27,12 @@ t.test('the values of any JSON are counted exactly, and a limit admits as many',
   const holds = (value: unknown, indent: number): void => {
     const text = JSON.stringify(value, null, indent)
     const valuesMax = valuesIn(value)
-    const limits = { valuesMax, containersMax: valuesMax, keysMax: valuesMax }
+    const limits = {
+      valuesMax,
+      containersMax: valuesMax,
+      keysMax: valuesMax,
+      membersMax: valuesMax
+    }
     t.equal(measureJson(text, limits), valuesMax)
     t.throws(() => measureJson(text, { ...limits, valuesMax: valuesMax - 1 }), /values/)
   }
@@ -49,7 +54,8 @@ t.test('a deep or wide body is rejected before it is parsed', async t => {
     [TopicList, `[${'0 '.repeat(1_000_000)}]`, /1000000 values/],
     [TopicList, listOf('{}', 250_000), /250000 objects/],
     [HeartbeatData, listOf('{}', 60_000), /60000 objects/],
-    [HeartbeatData, `{${'"a":0,'.repeat(150_001)}}`, /150000 keys/]
+    [TopicList, `{${'"a":0,'.repeat(120_001)}}`, /120000 keys in one object/],
+    [HeartbeatData, listOf(`{${'"a":0,'.repeat(10)}}`, 15_001), /150000 keys/]
   ] as const
   const errors = cases.map(([form, text]) => {
     try {
@@ -88,8 +94,8 @@ t.test('a compressed registration cannot expand to more than a plain one may hav
     const packed = deflateSync(Buffer.concat([text('{}'), int(count), ...topics.map(text)]))
     decodeRegisterBrokerBody(packed, Version.V5_0_0, true)
   }
-  const topic = `T 1 1 6 SINGLE_TAG {"a":"b"${',"a":0'.repeat(150_000)}}`
+  const topic = `T 1 1 6 SINGLE_TAG {"a":"b"${',"a":0'.repeat(110_000)}}`
   t.throws(decode(500_001, []), /500001 topics, limit 500000/)
   t.throws(decode(1, [' '.repeat(2_000_000)]), /a text of 2000000 bytes/)
-  t.throws(decode(7, Array(7).fill(topic)), /1000000 JSON values/)
+  t.throws(decode(10, Array(10).fill(topic)), /1000000 JSON values/)
 })

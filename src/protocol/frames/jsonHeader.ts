@@ -9,7 +9,8 @@ type HeaderFields = Omit<RemotingCommand, 'body' | 'serializeType'>
 const LIMITS: JsonLimits = {
   valuesMax: HEADER_FIELDS_MAX,
   containersMax: HEADER_FIELDS_MAX,
-  keysMax: HEADER_FIELDS_MAX
+  keysMax: HEADER_FIELDS_MAX,
+  membersMax: HEADER_FIELDS_MAX
 }
 
 /**

@@ -15,6 +15,8 @@ export interface JsonLimits {
   readonly containersMax: number
   /** Keys of all objects. A key that the parser has not seen before is as costly as an object. */
   readonly keysMax: number
+  /** Keys of one object. They are all different, and each may become a topic or a group. */
+  readonly membersMax: number
 }
 
 /**
@@ -24,7 +26,8 @@ export interface JsonLimits {
 export const BODY_JSON: JsonLimits = {
   valuesMax: 1_000_000,
   containersMax: 250_000,
-  keysMax: 1_000_000
+  keysMax: 1_000_000,
+  membersMax: 120_000
 }
 
 /**
@@ -37,7 +40,8 @@ export const CLIENT_JSON: JsonLimits = { ...BODY_JSON, containersMax: 60_000, ke
 export const TABLE_JSON: JsonLimits = {
   valuesMax: Infinity,
   containersMax: Infinity,
-  keysMax: Infinity
+  keysMax: Infinity,
+  membersMax: Infinity
 }
 
 /** Kinds of characters outside of strings. All that `KINDS` lacks belong to a bare word. */
@@ -45,6 +49,9 @@ const [WORD, BLANK, OPEN, CLOSE, COLON, QUOTE] = [0, 1, 2, 3, 4, 5]
 const KINDS = new Uint8Array(128).fill(BLANK, 0, 33)
 for (const [kind, characters] of ['', ',', '{[', '}]', ':', `"'`].entries())
   for (const character of characters) KINDS[character.charCodeAt(0)] = kind
+
+/** Keys so far of the open object at each level. */
+const members = new Int32Array(JSON_DEPTH_MAX + 1)
 
 const SLASH = 0x2f
 const BACKSLASH = 0x5c
@@ -56,16 +63,17 @@ const BACKSLASH = 0x5c
  */
 export function measureJson(
   text: string,
-  { valuesMax, containersMax, keysMax }: JsonLimits = BODY_JSON,
+  { valuesMax, containersMax, keysMax, membersMax }: JsonLimits = BODY_JSON,
   code: ProtocolErrorCode = 'LMQ_BAD_BODY'
 ): number {
   let depth = 0
   let values = 0
   let containers = 0
   let keys = 0
+  members[0] = 0
   let isInWord = false
   // A key counts as a value until its colon has come.
-  for (let at = 0; at < text.length && values <= valuesMax + 1; at++) {
+  for (let at = 0; at < text.length && values <= valuesMax + 1 && keys <= keysMax; at++) {
     const unit = text.charCodeAt(at)
     const kind = KINDS[Math.min(unit, 127)]
     if (kind === WORD && isInWord) continue
@@ -87,15 +95,18 @@ export function measureJson(
         values += 1
         if (++depth > JSON_DEPTH_MAX) throw tooMany(code, JSON_DEPTH_MAX, 'levels')
         if (++containers > containersMax) throw tooMany(code, containersMax, 'objects and arrays')
+        members[depth] = 0
         break
       case CLOSE:
         depth -= 1
         break
       case COLON:
         values -= 1
-        if (++keys > keysMax) throw tooMany(code, keysMax, 'keys')
+        keys += 1
+        if (++members[depth]! > membersMax) throw tooMany(code, membersMax, 'keys in one object')
     }
   }
+  if (keys > keysMax) throw tooMany(code, keysMax, 'keys')
   if (values > valuesMax) throw tooMany(code, valuesMax, 'values')
   return values
 }
