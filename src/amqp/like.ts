@@ -89,10 +89,10 @@ function shiftAnd(text: string, from: number, segment: Segment): number {
     if (point !== before) mask = masks.get(point) ?? wildcards
     before = point
     at += widthOf(point)
-    for (let word = 0, carry = 1; word < matched.length; word++) {
+    for (let word = 0, lowBit = 1; word < matched.length; word++) {
       const bits = matched[word]!
-      matched[word] = ((bits << 1) | carry) & mask[word]!
-      carry = bits >>> 31
+      matched[word] = ((bits << 1) | lowBit) & mask[word]!
+      lowBit = bits >>> 31
     }
     if ((matched[matched.length - 1]! & lastBit) !== 0) return at
   }

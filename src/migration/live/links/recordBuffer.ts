@@ -34,8 +34,8 @@ export class RecordBuffer {
     if (rest.length > RECORD_BYTES_MAX) throw this.#invalid()
     if (length > this.#memory.length) this.#memory = Buffer.allocUnsafeSlow(2 * length)
     // The beginning of a long record stays in place, instead of being copied for each part.
-    const isInPlace = rest.buffer === this.#memory.buffer && rest.byteOffset === 0
-    if (!isInPlace) this.#memory.set(rest)
+    const isAtStart = rest.buffer === this.#memory.buffer && rest.byteOffset === 0
+    if (!isAtStart) this.#memory.set(rest)
     this.#memory.set(added, rest.length)
     const bytes = this.#memory.subarray(0, length)
     this.#bytes = bytes
