@@ -19,14 +19,10 @@ await provide(cluster, 'Photos')
 function readsOf<T extends { received(bytes: number): void }>(t: Test, prototype: T): T[] {
   const reads: T[] = []
   const { received } = prototype
-  t.capture(
-    prototype as { received(bytes: number): void },
-    'received',
-    function (this: T, bytes: number) {
-      reads.push(this)
-      received.call(this, bytes)
-    }
-  )
+  t.capture(prototype, 'received', function (this: T, bytes: number) {
+    reads.push(this)
+    received.call(this, bytes)
+  })
   return reads
 }
 
