@@ -153,9 +153,11 @@ function entryPointTypes(names, moved) {
 function joinClient() {
   return inFolder('client', ownManifest('client', ['admin', 'rocketmq']), async folder => {
     const define = { BUNDLED_VERSION: JSON.stringify(version) }
-    // Only a broker's log appends to files with direct writes.
+    // Only servers append with direct writes, share connections with a supervisor, or make
+    // certificates.
+    const ofServers = /\/(directFile|sharedConnections|certificate)\.js$/
     const plugins = [
-      replacing('direct', /\/directFile\.js$/, () => 'module.exports = {}'),
+      replacing('servers', ofServers, () => 'module.exports = {}'),
       UTF8_ONLY,
       ...PLUGINS
     ]

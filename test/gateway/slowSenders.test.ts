@@ -19,8 +19,9 @@ await provide(cluster, 'Photos')
 function readsOf<T extends { received(bytes: number): void }>(t: Test, prototype: T): T[] {
   const reads: T[] = []
   const { received } = prototype
-  t.capture(prototype, 'received', function (this: T, bytes: number) {
-    reads.push(this)
+  const target: { received(bytes: number): void } = prototype
+  t.capture(target, 'received', function (this: unknown, bytes: number) {
+    reads.push(this as T)
     received.call(this, bytes)
   })
   return reads
