@@ -216,9 +216,12 @@ stringData:
     raftTlsCaPath=/etc/ledgermq-members/ca.crt
     raftTlsRequired=true
   start.sh: |
+    # shellcheck shell=sh
     # Starts a server: start.sh PART. Passwords are copied from the environment into its settings here, so
     # that no manifest contains them.
     set -eu
+    # The container runtime sets it, but a POSIX shell does not.
+    HOSTNAME="${HOSTNAME:-$(uname -n)}"
     umask 077
     part="${1:-broker}"
     # shellcheck source=/dev/null
@@ -395,9 +398,12 @@ metadata:
 stringData:
   rmq-proxy.json: '{"proxyMode":"cluster","remotingAccessAddr":"ledgermq-proxy.default.svc","rocketMQClusterName":"DefaultCluster"}'
   start.sh: |
+    # shellcheck shell=sh
     # Starts a server: start.sh PART. Passwords are copied from the environment into its settings here, so
     # that no manifest contains them.
     set -eu
+    # The container runtime sets it, but a POSIX shell does not.
+    HOSTNAME="${HOSTNAME:-$(uname -n)}"
     umask 077
     part="${1:-broker}"
     # shellcheck source=/dev/null
@@ -568,9 +574,12 @@ metadata:
 stringData:
   namesrv.conf: ""
   start.sh: |
+    # shellcheck shell=sh
     # Starts a server: start.sh PART. Passwords are copied from the environment into its settings here, so
     # that no manifest contains them.
     set -eu
+    # The container runtime sets it, but a POSIX shell does not.
+    HOSTNAME="${HOSTNAME:-$(uname -n)}"
     umask 077
     part="${1:-broker}"
     # shellcheck source=/dev/null
@@ -913,7 +922,7 @@ spec:
         app.kubernetes.io/instance: ledgermq
         app.kubernetes.io/name: ledgermq
       annotations:
-        checksum/config: ac8b6cc9be454df347702260ac2311cb4bd99fa36782a7bab69e69c7c595d086
+        checksum/config: cd81c73ac2fe1bdcadecde4f8c99e87a58876d96f94dc08676c67425c2209362
     spec:
       enableServiceLinks: false
       automountServiceAccountToken: false
@@ -1048,7 +1057,7 @@ spec:
         app.kubernetes.io/instance: ledgermq
         app.kubernetes.io/name: ledgermq
       annotations:
-        checksum/config: e84b784f799b59f41385a3a6870b1aa6a7118e67797e3e978510cc209e6dc2d4
+        checksum/config: fe8d4437ff5d7be512fbf19eb9b442ff927d426e5ed2c4157e7bfc612e491db7
         kubectl.kubernetes.io/default-container: broker
         prometheus.io/port: "5557"
         prometheus.io/scrape: "true"
@@ -1226,7 +1235,7 @@ spec:
         app.kubernetes.io/instance: ledgermq
         app.kubernetes.io/name: ledgermq
       annotations:
-        checksum/config: 251ac0e2c33a137baf53f076273005f45fdd6f7620bfbb117db53a65b881f9bc
+        checksum/config: 0a993d4eaea801b1a4dc9b1cee82bd7ab7c80b6a39efb269ea6e44c2ff910718
     spec:
       enableServiceLinks: false
       automountServiceAccountToken: false

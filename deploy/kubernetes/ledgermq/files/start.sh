@@ -1,6 +1,9 @@
+# shellcheck shell=sh
 # Starts a server: start.sh PART. Passwords are copied from the environment into its settings here, so
 # that no manifest contains them.
 set -eu
+# The container runtime sets it, but a POSIX shell does not.
+HOSTNAME="${HOSTNAME:-$(uname -n)}"
 umask 077
 part="${1:-broker}"
 # shellcheck source=/dev/null
