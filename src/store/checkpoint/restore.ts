@@ -55,16 +55,27 @@ export interface Restored {
   readonly isNew: boolean
 }
 
-export async function restore(
+export async function restore(...parts: Parameters<typeof loadRecords>): Promise<Restored> {
+  try {
+    return await loadRecords(...parts)
+  } catch (error) {
+    // Some records precede the meta record. If a newer version has written them, they may not be
+    // decodable, and the error must name that version instead of a damaged record.
+    const [state] = parts
+    const [meta] = await state.getMany([Buffer.from(RecordKind.meta)])
+    if (meta !== undefined) decodeMeta(meta)
+    throw error
+  }
+}
+
+async function loadRecords(
   state: KeyValueStore,
   tables: Tables,
   queues: QueueTable,
   bootId: string,
   logger: Logger
 ): Promise<Restored> {
-  // It is read first, because the records of a newer version may not be decodable.
-  const [metaValue] = await state.getMany([Buffer.from(RecordKind.meta)])
-  const meta = metaValue === undefined ? null : decodeMeta(metaValue)
+  let meta: MetaRecord | null = null
   const runs: RunRecord[] = []
   let scrub: ScrubRecord | null = null
   let keysSaved = 0
@@ -73,10 +84,10 @@ export async function restore(
   for await (const block of startRecords(state)) {
     for (const [key, value] of block) {
       const kind = String.fromCharCode(key[0]!)
-      // Without a meta record, these kinds are leftovers, which are deleted below.
+      // The meta record comes before these kinds. Without it they are leftovers, deleted below.
       if (meta === null && CUMULATIVE_KINDS.includes(kind)) continue
-      if (kind === RecordKind.meta) continue
-      if (kind === RecordKind.queue) queueRecords.push(decodeQueue(key, value))
+      if (kind === RecordKind.meta) meta = decodeMeta(value)
+      else if (kind === RecordKind.queue) queueRecords.push(decodeQueue(key, value))
       else if (kind === RecordKind.run) runs.push(JSON.parse(value.toString('utf8')) as RunRecord)
       else if (kind === RecordKind.scrub) scrub = JSON.parse(value.toString('utf8')) as ScrubRecord
       else if (kind === RecordKind.keysSaved) keysSaved = getInt64(value, 0)

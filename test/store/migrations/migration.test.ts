@@ -78,7 +78,9 @@ t.test('the state of a newer version is rejected, and stays as it is', async t =
   const version = STATE_VERSION + 1
   await withState(directory, async state => {
     const value = Buffer.from(JSON.stringify({ ...(await metaIn(state)), version }))
-    await state.write([{ key: META_KEY, value }], { sync: true })
+    // This record is read before the meta record.
+    const undecodable = { key: Buffer.from('Ggroup'), value: Buffer.from([0xff]) }
+    await state.write([{ key: META_KEY, value }, undecodable], { sync: true })
   })
   await t.rejects(
     startBroker(t, { ...BROKER_SETTINGS, storePathRootDir: join(directory, 'store') }),
