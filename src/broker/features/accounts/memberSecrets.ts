@@ -26,9 +26,11 @@ export class MemberSecrets implements PeerGuard, Feature {
   readonly #broker: SecurityContext
   /** The ids of the peers that have proved a secret in their latest admitted handshake. */
   readonly #proven = new Set<string>()
+  readonly #startedMs: number
 
   constructor(broker: SecurityContext) {
     this.#broker = broker
+    this.#startedMs = broker.platform.clock.wallMs()
   }
 
   keys(address: string | null): string[] {
@@ -91,12 +93,9 @@ export class MemberSecrets implements PeerGuard, Feature {
   /** Returns the passwords that make a broker a member. */
   #passwords(): string[] {
     const { gate, config, access, auth } = this.#broker
-    const { initialUsers, innerCredentials } = config.settings
-    // Files keep the first password of `initAuthenticationUser` long after it has been revoked, so
-    // it counts only until the log has that user. The inner account must be current in the file,
-    // and lets a member return that has missed a change of all other secrets.
+    const { initialUsers } = config.settings
     const ofFile = initialUsers
-      .filter(({ username }) => username === innerCredentials?.accessKey || !this.#knows(username))
+      .filter(({ username }) => this.#trustsFile(username))
       .flatMap(({ password, previousPassword }) => [password, previousPassword])
     const others = access?.names() ?? auth.users('').map(({ username }) => username)
     const names = [...initialUsers.map(({ username }) => username), ...others.sort(compareText)]
@@ -108,9 +107,16 @@ export class MemberSecrets implements PeerGuard, Feature {
     return [...new Set([...ofFile, ...ofLog])].flatMap(password => password || [])
   }
 
-  #knows(username: string): boolean {
-    const { gate, auth } = this.#broker
-    return gate.account(username) !== undefined || auth.hasExisted(username)
+  /** Returns whether the password in this broker's file counts, besides those in its log. */
+  #trustsFile(username: string): boolean {
+    const { gate, auth, access, config, clusterMetadata } = this.#broker
+    // Files keep the first password of `initAuthenticationUser` long after it has been revoked.
+    if (username !== config.settings.innerCredentials?.accessKey)
+      return gate.account(username) === undefined && !auth.hasExisted(username)
+    // A member that has missed a change of all secrets returns by the inner account, which must be
+    // current in the file at a start. A change after the start may have revoked it.
+    const changed = clusterMetadata.versionOf(access === null ? 'user' : 'account', username)
+    return (changed?.version ?? 0) < this.#startedMs
   }
 
   /** Sets the flag when no member needs the exception any more; clears it before a downgrade. */

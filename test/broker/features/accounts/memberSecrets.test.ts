@@ -78,6 +78,21 @@ t.test("a member's replacement needs a current password, and no further setting"
   await expectReturn(t, { ...file, ...withInner('the new one') }, leader)
 })
 
+t.test(
+  'a revoked inner password admits nobody, although the members have it in their files',
+  async t => {
+    const inner = { authenticationEnabled: 'true', ...withInner(secretOf('operator')) }
+    const { brokers, leader, follower, file } = await startGroup(t, inner)
+    await until(() => requiresProof(leader))
+    await changePassword(t, leader)
+    await until(() =>
+      brokers.every(({ auth }) => auth.user('operator')?.password === 'the new one')
+    )
+    await halt(follower)
+    await expectRejection(t, file)
+  }
+)
+
 t.test('a member returns that has missed a change of the only password', async t => {
   const { leader, follower, file } = await startGroup(t, withUsers)
   await until(() => requiresProof(follower))
