@@ -7,7 +7,9 @@ import { clearSecret } from '../../src/broker/core/secrets/index.ts'
 import { type Broker, memberKeyOf } from '../../src/broker/index.ts'
 import { STORE_COMMANDS } from '../../src/launch/commands/storeCommands.ts'
 import { CLUSTER } from '../../src/store/index.ts'
+import { runHashRound } from '../broker/cluster/hashRound.ts'
 import {
+  eventually,
   newDirectory,
   platform,
   type Settings,
@@ -157,4 +159,17 @@ t.test('a restore checks the file of secretsKeyPath', async t => {
   const next = newBroker({ secretsKeyPath })
   t.match(await next.restore('-y'), /^0 /)
   t.strictSame((await next.start()).auth.users(''), broker.auth.users(''))
+})
+
+t.test('a state with overwritten passwords is not compared, as its hash would differ', async t => {
+  const { broker } = await source(t)
+  const isCompared = async (): Promise<boolean> => {
+    await broker.store.checkpoint()
+    await runHashRound(broker, [broker])
+    return broker.store.integrity.hash !== null
+  }
+  await eventually(isCompared)
+  // A member that joins a restored group passes through such a state.
+  await broker.term.execute(clearSecret('acl', 'conf/plain_acl.yml', '@aes1:-'), CLUSTER)
+  t.notOk(await isCompared())
 })

@@ -5,6 +5,7 @@
  */
 import { ownVersion, PeriodicTask, pause } from '../../platform/index.ts'
 import type { Checkpoints } from '../checkpoint/checkpoint.ts'
+import { isRedacted, SECRET_NAMESPACES } from '../checkpoint/redaction.ts'
 import type { StoreContext } from '../context.ts'
 import { StateDamagedError } from '../database/keyValueStore.ts'
 import { RecordKind } from '../database/tablesCodec.ts'
@@ -86,6 +87,9 @@ export class StateIntegrity {
     if (round?.result !== undefined) return this.#evaluate()
     this.hash = null
     if (round?.version !== ownVersion() || machine.isReplaying || !this.#task.isScheduled) return
+    // A member that joins a restored group replays the rounds from before the backup. Its copy of
+    // the log has the passwords overwritten, so its hash would differ from that of the time.
+    if (SECRET_NAMESPACES.some(name => [...tables.values(name).values()].some(isRedacted))) return
     const pending = { roundId: round.id, hash: null, isCopy: false }
     this.hash = pending
     const throttle = async (bytes: number): Promise<void> => {
