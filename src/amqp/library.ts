@@ -57,6 +57,7 @@ export interface Terminus {
 export interface Delivery {
   readonly id: number
   readonly remote_state: unknown
+  remote_settled: boolean
   update(settled: boolean, state?: Typed): void
 }
 
@@ -67,6 +68,7 @@ export interface Link extends EventEmitter {
   readonly target: Terminus | null
   readonly desired_capabilities: string | readonly string[] | null
   readonly snd_settle_mode: number | null
+  readonly rcv_settle_mode: number | null
   readonly local: {
     readonly attach: {
       name: string

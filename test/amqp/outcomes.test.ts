@@ -93,3 +93,21 @@ t.test('only an accepted message is not redelivered', async t => {
     t.equal(message!.body === 'first' ? (message!.delivery_count ?? 0) : null, each.count, title)
   }
 })
+
+t.test('the outcome of a receiver that settles second is applied and settled', async t => {
+  const cluster = await startCluster(t, 1)
+  await cluster.settled()
+  const { port } = await startGateway(t, cluster.nameServer)
+  const connection = await connect(t, port)
+  const sender = connection.open_sender('Second')
+  await send(sender, { body: 'first' })
+  const options = { source: 'Second', autoaccept: false }
+  const receiver = connection.open_receiver({ ...options, rcv_settle_mode: 1 })
+  const { delivery } = await next(receiver, 'message')
+  delivery!.accept()
+  await next(receiver, 'settled')
+  receiver.close()
+  await next(receiver, 'receiver_close')
+  await send(sender, { body: 'second' })
+  t.equal((await next(connection.open_receiver(options), 'message')).message!.body, 'second')
+})

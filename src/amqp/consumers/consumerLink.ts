@@ -8,6 +8,9 @@ import type { parseSelector } from '../selector.ts'
 import type { AmqpTransactions } from '../transactions.ts'
 import { applyOutcome, type Outcome, outcomeOf, transactionalOf } from './outcomes.ts'
 
+/** The value `second` of `rcv-settle-mode` (AMQP 1.0 part 2, 2.8.3). */
+const SETTLES_SECOND = 1
+
 /** The settle mode in which messages are sent pre-settled, as for a browser. */
 const PRE_SETTLED = 1
 const TAG_BYTES = 4
@@ -50,6 +53,9 @@ export class ConsumerLink implements Consumer {
     sender.on('sendable', () => parts.feed.offer())
     sender.on('sender_draining', () => void parts.feed.drain(this))
     sender.on('settled', ({ delivery }: { delivery: Delivery }) => this.#settled(delivery))
+    if (sender.rcv_settle_mode === SETTLES_SECOND)
+      for (const outcome of ['accepted', 'rejected', 'released', 'modified'])
+        sender.on(outcome, ({ delivery }: { delivery: Delivery }) => this.#settleFirst(delivery))
   }
 
   get isReady(): boolean {
@@ -138,6 +144,15 @@ export class ConsumerLink implements Consumer {
     this.#unsettled.clear()
     if (this.#sender.is_closed()) feed.requeue(left, false)
     else feed.interrupted(left, this.#isTransacted ? undefined : left[0])
+  }
+
+  /** Applies the outcome of a receiver that settles only after the sender has done so. */
+  #settleFirst(delivery: Delivery): void {
+    if (delivery.remote_settled) return
+    this.#settled(delivery)
+    delivery.update(true)
+    // The receiver sends no further disposition, and the library would keep the delivery for good.
+    delivery.remote_settled = true
   }
 
   #settled(delivery: Delivery): void {
