@@ -160,6 +160,13 @@ t.test('a switch that protects something needs true or false', async t => {
   t.throws(() => readTlsSettings({ JAVA_OPT_EXT: '-Dtls.enabled=true' }), /write tls.enable\b/)
 })
 
+t.test('a demand for TLS in the file of a server is not ignored', async t => {
+  for (const line of ['tls.server.mode=enforcing', 'tls.enable = TRUE']) {
+    writeFileSync(file, line)
+    await t.rejects(brokerConfig(), /line 1: .*move it to conf\/tls\.conf/)
+  }
+})
+
 t.test('a line that a shell has appended to UTF-16 is not ignored', async t => {
   const saved = SAVED['UTF-16LE with a mark']('listenPort=1234\n')
   writeFileSync(file, Buffer.concat([saved, Buffer.from('aclEnable=true\r\n')]))

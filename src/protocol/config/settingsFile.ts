@@ -76,7 +76,9 @@ export function scanSettings(
       encodingProblem(line.key + value.text) ??
       continuationProblem(line, specOf) ??
       (spec === undefined
-        ? (appendedProblem(line) ?? nearMissProblem(line.rawLines[0]!, protecting))
+        ? (appendedProblem(line) ??
+          misplacedTlsProblem(line.key, value.text, keys) ??
+          nearMissProblem(line.rawLines[0]!, protecting))
         : valueProblem(line, value, spec))
     if (problem !== null) {
       problems.push(`line ${line.startingLineNumber}: ${problem}`)
@@ -125,6 +127,13 @@ function continuationProblem({ rawLines }: PropertyNode, specOf: SpecOfName): st
       return 'it ends with a backslash, which makes the next line a part of it: remove that'
   }
   return null
+}
+
+/** Finds a demand for TLS in the file of a server, which would ignore it and serve plaintext. */
+function misplacedTlsProblem(key: string, text: string, keys: Keys): string | null {
+  const isDemand = /^tls\.(server\.mode=enforcing|enable=true)$/i.test(`${key}=${text.trim()}`)
+  if (!isDemand || !Object.hasOwn(keys, 'bindAddress')) return null
+  return `${key} has no effect in this file: move it to conf/tls.conf`
 }
 
 /** `echo key=value >> file` adds single bytes to UTF-16, and each pair reads as one character. */
