@@ -15,7 +15,8 @@ export function guardGlobals(reached: (what: string) => void): () => void {
       enumerable: before.enumerable ?? false,
       value: () => {
         // rhea sets timers for idle connections, and uses the time only to mark closed links.
-        if ((what === 'setTimeout' || what === 'Date.now') && isCalledBy('rhea')) return -1
+        if (what === 'setTimeout' && isCalledBy('rhea')) return { refresh() {} }
+        if (what === 'Date.now' && isCalledBy('rhea')) return -1
         const error = new Error(`${what} was reached`)
         reached(error.stack ?? error.message)
         throw error
