@@ -27,7 +27,7 @@ t.test('the list of complex functions has an entry for each of them, and no othe
     .filter(({ category }) => category === 'lint/complexity/noExcessiveCognitiveComplexity')
     .map(({ location }) => location.path)
   t.strictSame(
-    found.sort(),
+    found.sort((a, b) => (a < b ? -1 : 1)),
     listed,
     'split a new function that is too complex; remove the entry of one that no longer is'
   )

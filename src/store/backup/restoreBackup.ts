@@ -72,7 +72,9 @@ export async function planBackupRestore(
   const points = await readPoints(target)
   const last = points.at(-1)
   if (last === undefined)
-    throw new Error('there is no complete backup of this group: specify another group with -g')
+    throw new Error(
+      'there is no complete backup of this group: check the directory or bucket, or specify another group with -g'
+    )
   if (untilMs === null || untilMs === last.timeMs)
     return planOf({ point: last, manifest: await readManifest(target, last) })
   if (untilMs > last.timeMs)

@@ -13,7 +13,7 @@ import type { QueueEnd, RestoredIndexes } from '../machine.ts'
 import type { QueueTable } from '../queues/queueTable.ts'
 import type { RecordType } from '../state/table.ts'
 import { MESSAGE_FEATURES, RECORD_TYPES, type Tables } from '../tables/tables.ts'
-import { decodeMeta } from './metaRecord.ts'
+import { decodeMeta, type MetaRecord } from './metaRecord.ts'
 
 /** Directories of the files that are derived from the log. */
 export const DERIVED_NAMES: ReadonlySet<string> = new Set(['consumequeue', 'index', 'pages'])

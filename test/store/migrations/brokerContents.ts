@@ -216,7 +216,11 @@ export const liteTopics: Content = {
     await client.subscribe(['a', 'b'])
     await client.sendLite('b', 'b1')
     const bodies = await client.drain()
-    site.t.strictSame(bodies.sort(), ['a1', 'a2', 'b0', 'b1'], 'the lite group continues')
+    site.t.strictSame(
+      bodies.sort((a, b) => (a < b ? -1 : 1)),
+      ['a1', 'a2', 'b0', 'b1'],
+      'the lite group continues'
+    )
   }
 }
 

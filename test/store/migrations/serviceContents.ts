@@ -95,7 +95,11 @@ export const jms: Content = {
     const { bodies } = await subscribe()
     const application_properties = { colour: 'red' }
     await send(connection.open_sender('News'), { body: 'new', application_properties })
-    site.t.strictSame((await bodies.reach(2)).sort(), ['new', 'selected'], 'the JMS subscription')
+    site.t.strictSame(
+      (await bodies.reach(2)).sort((a, b) => String(a).localeCompare(String(b))),
+      ['new', 'selected'],
+      'the JMS subscription'
+    )
     const orders = await receive({ source: 'Orders' })
     site.t.strictSame(await orders.bodies.reach(1), ['order'], 'the JMS queue')
   }

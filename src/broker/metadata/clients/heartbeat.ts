@@ -89,10 +89,8 @@ export const heartbeat: Handlers<MetadataContext> = {
     for (const { groupName } of data.producerDataSet)
       tryRegister(() => broker.producers.register(groupName, client, caller.connection))
     const accepted: ConsumerData[] = []
-    const rejectsPulls = broker.config.values.rejectPullConsumerEnable
     for (const consumer of data.consumerDataSet)
-      if (rejectsPulls && consumer.consumeType === 'CONSUME_ACTIVELY') continue
-      else if (hasUnusableName(consumer, clientId, broker)) continue
+      if (isIgnored(consumer, clientId, broker)) continue
       else if (
         tryRegister(
           () => registerConsumer(consumer, data.withoutSub, client, caller, broker),
@@ -222,4 +220,11 @@ async function createGroup(consumer: ConsumerData, broker: MetadataContext): Pro
       reason: reasonOf(error)
     })
   }
+}
+
+/** Returns whether a heartbeat succeeds without registering this consumer. */
+function isIgnored(consumer: ConsumerData, clientId: string, broker: MetadataContext): boolean {
+  const isPulling = consumer.consumeType === 'CONSUME_ACTIVELY'
+  if (isPulling && broker.config.values.rejectPullConsumerEnable) return true
+  return hasUnusableName(consumer, clientId, broker)
 }

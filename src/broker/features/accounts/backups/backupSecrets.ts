@@ -1,5 +1,5 @@
 import { LogOnce, reasonOf, type Timer } from '../../../../platform/index.ts'
-import { RequestCode } from '../../../../protocol/index.ts'
+import { type RemotingCommand, RequestCode } from '../../../../protocol/index.ts'
 import { STATE_NAME } from '../../../../raft/index.ts'
 import { isRedacted, redactRange, SECRET_NAMESPACES } from '../../../../store/index.ts'
 import type { Feature } from '../../../core/feature.ts'
@@ -67,7 +67,7 @@ function withCopies(handler: Handler, broker: SecurityContext, copies: SecretCop
       // A group that cannot write, as with full disks, needs its backup most.
       if (broker.admission.takesNewWrites) await copies.update(broker.term).catch(() => {})
       const warning = copies.warning()
-      const response = await handler.handle(request, ...rest)
+      const response: RemotingCommand | null = await handler.handle(request, ...rest)
       return response && { ...response, remark: response.remark ?? (warning || null) }
     }
   }
@@ -78,7 +78,7 @@ function redacting(handler: Handler, { store }: SecurityContext): Handler {
   return {
     ...handler,
     async handle(request, ...rest) {
-      const response = await handler.handle(request, ...rest)
+      const response: RemotingCommand | null = await handler.handle(request, ...rest)
       const { name, offset } = request.extFields ?? {}
       if (!response?.body || name === STATE_NAME) return response
       const body = await redactRange(store.raft.log, Number(name) + Number(offset), response.body)

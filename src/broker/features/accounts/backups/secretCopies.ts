@@ -1,5 +1,6 @@
 import { createHmac } from 'node:crypto'
 import { endOfTick, Mutex } from '../../../../platform/index.ts'
+import { compareText } from '../../../../protocol/index.ts'
 import {
   BACKUP_SECRETS,
   CLUSTER,
@@ -68,7 +69,7 @@ export class SecretCopies {
       }
       await executeAll(term, [...commands, ...this.#unneeded(key !== null)])
       const used = new Set([key?.id, ...Array.from(COPIES.encoded(store.tables).values(), keyIdOf)])
-      const unused = [...KEYS.keys(store.tables)].filter(id => !used.has(id)).sort()
+      const unused = [...KEYS.keys(store.tables)].filter(id => !used.has(id)).sort(compareText)
       const isKeyUnused = key === null && OWN.has(store.tables, CURRENT)
       await executeAll(term, [
         ...unused.map(id => KEYS.put(id, null)),
@@ -128,7 +129,7 @@ export class SecretCopies {
       for (const [name, stored] of secrets.stored(namespace))
         if (isRedacted(stored)) needed.add(`${namespace}/${name}`)
     const paths = [...COPIES.keys(store.tables)].filter(path => !needed.has(path))
-    return paths.sort().map(path => COPIES.put(path, null))
+    return paths.sort(compareText).map(path => COPIES.put(path, null))
   }
 
   #current(): BackupKey | null {
