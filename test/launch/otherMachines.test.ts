@@ -64,6 +64,9 @@ t.test('without settings, servers serve only their own machine', options(), asyn
   const tool = await other.mqadmin(`updateTopic -n ${server.address}:9876 -c DefaultCluster -t T`)
   t.match(tool, { status: 1, text: /add the line bindAddress=0\.0\.0\.0/ })
   t.notMatch(tool.text, /super user/, 'no account would help')
+  const check = await other.mqadmin(`check -n ${server.address}:9876`)
+  t.match(check, { status: 3, text: /rejects this machine.*bindAddress=0\.0\.0\.0/ })
+  t.notMatch(check.text, /start the broker/)
 })
 
 t.test('the line that the error names opens each server', options(), async t => {

@@ -320,6 +320,10 @@ async function evaluateWithoutStatus(
     const text = `${brokerName} rejects this account: ${reasonOf(reasons[0])}`
     return [await diagnosed(context, { level: UNKNOWN, text })]
   }
+  // The broker runs, so the advice for one that is down would mislead. Its error has the remedy.
+  const exclusion = reasons.map(reasonOf).find(text => text.includes('(protected mode)'))
+  if (exclusion !== undefined)
+    return [{ level: UNKNOWN, text: `${brokerName} rejects this machine: ${exclusion}` }]
   const isRocketmq = (reason: unknown): boolean =>
     isRejection(reason, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
   if (!reasons.some(isRocketmq))
