@@ -30,7 +30,8 @@ import { RemotingClient } from '../../src/remoting/index.ts'
 /** The protocol, and `served`, or the text of a rejection. `closed`: no protocol got a response. */
 export type Outcome = `${string}: ${string}` | 'closed'
 
-const TIMEOUT_MS = 60_000
+const TIMEOUT_MS = 180_000
+const RETRY_MS = 15_000
 const MQTT_TLS_PORT = 8883
 const SERVED = 'served'
 const [host = '', ...ports] = process.argv.slice(2)
@@ -133,12 +134,17 @@ const PROTOCOLS: Record<string, (port: number) => Promise<string>> = {
   ws: port => mqttOver(createWebSocketStream(new WebSocket(`ws://${host}:${port}`, 'mqtt')))
 }
 
+/** Tries again until a protocol fits, because a busy server drops handshakes that take too long. */
 async function probe(port: number): Promise<[number, Outcome]> {
-  const tries = Object.entries(PROTOCOLS).map(
-    async ([name, speak]): Promise<Outcome> => `${name}: ${await speak(port)}`
-  )
-  const outcome = Promise.race([Promise.any(tries), setTimeout(TIMEOUT_MS, 'closed' as const)])
-  return [port, await outcome.catch(() => 'closed' as const)]
+  for (const endMs = performance.now() + TIMEOUT_MS; performance.now() < endMs; ) {
+    const tries = Object.entries(PROTOCOLS).map(
+      async ([name, speak]): Promise<Outcome> => `${name}: ${await speak(port)}`
+    )
+    const next = setTimeout(RETRY_MS, null)
+    const outcome = await Promise.race([Promise.any(tries).catch(() => next), next])
+    if (outcome !== null) return [port, outcome]
+  }
+  return [port, 'closed']
 }
 
 const outcomes = await Promise.all(ports.map(port => probe(Number(port))))

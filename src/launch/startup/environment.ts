@@ -147,8 +147,7 @@ export async function serverPlatform(logger: Logger): Promise<Platform> {
   const { connectionsPerAddress, unlimitedAddresses, loadBalancers, protectedMode } =
     readEnvironment()
   trustLoadBalancers(loadBalancers)
-  // Load balancers are other machines that the operator has named.
-  if (protectedMode === 'off' || loadBalancers.length > 0) disableProtectedMode()
+  if (protectedMode === 'off') disableProtectedMode()
   if (loadBalancers.length > 0)
     findSupervisor()?.send({ type: 'loadBalancers', addresses: loadBalancers })
   limitConnectionsByAddress(connectionsPerAddress, logger, unlimitedAddresses)

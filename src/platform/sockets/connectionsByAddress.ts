@@ -12,6 +12,10 @@ export function trustLoadBalancers(entries: readonly string[]): void {
   loadBalancers = entries.length === 0 ? null : addressList(entries)
 }
 
+export function hasLoadBalancers(): boolean {
+  return loadBalancers !== null
+}
+
 export function isLoadBalancer(socket: net.Socket): boolean {
   if (loadBalancers === null) return false
   const address = unmapIpv4(socket.remoteAddress)

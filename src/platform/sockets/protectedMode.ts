@@ -1,6 +1,7 @@
 import type { Logger } from '../logger.ts'
 import { LogThrottle } from '../logging/logOnce.ts'
 import type { Platform } from '../platform.ts'
+import { hasLoadBalancers } from './connectionsByAddress.ts'
 import { isLoopback, OwnMachine } from './ownMachine.ts'
 
 const LOG_PERIOD_MS = 60_000
@@ -35,7 +36,7 @@ export interface Exposure {
  * serves other machines only if its configuration shows that it is meant for a network.
  */
 function servesOtherMachines({ hasAccounts, bindAddress, hosts }: Exposure): boolean {
-  if (hasAccounts || isProtectedModeOff) return true
+  if (hasAccounts || isProtectedModeOff || hasLoadBalancers()) return true
   if (bindAddress !== '' && !isLoopback(bindAddress)) return true
   return hosts.some(text => {
     const spellings = [text.trim(), text.trim().replace(/:\d+$/, '')]

@@ -1,4 +1,5 @@
-// tier: thorough (starts a process for each planted fault)
+// tier: thorough (starts a process for each planted fault); needs: own-process
+// A child's peak memory starts at that of its parent, so the parent must be small.
 import { readdirSync } from 'node:fs'
 import process from 'node:process'
 import t from 'tap'
