@@ -264,7 +264,7 @@ t.test('further connections to a member resume the TLS session of the first', as
   const connect = async () => {
     const plain = net.connect(Number(address.split(':')[1]), '127.0.0.1')
     t.teardown(() => void plain.destroy())
-    return (await encryption.connect(plain, address)).on('error', () => {}).resume()
+    return (await encryption.connect(plain, '127.0.0.1', address)).on('error', () => {}).resume()
   }
   await once(await connect(), 'session')
   const second = await connect()

@@ -110,7 +110,7 @@ export const basics: Content = {
       'the user and her policy'
     )
     await operator.store('New', 'new')
-    t.strictSame(await operator.bodies('New'), ['new'], 'a new send')
+    t.strictSame(await operator.arrived('New'), ['new'], 'a new send')
   }
 }
 

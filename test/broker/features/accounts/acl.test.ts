@@ -264,14 +264,15 @@ t.test('a file that the original would not take is rejected with the reason', as
 
 /** A log that agrees at once, without replication. */
 function memoryLog(): WritableStore {
-  const values = new Map<string, string>()
+  const spaces = new Map<string, Map<string, string>>()
+  const values = (room: string) => getOrInsert(spaces, room, () => new Map<string, string>())
   const listeners: ((applied: { tables: { values: boolean } }) => void)[] = []
   const log = {
     ready: true,
-    tables: { values: () => values },
+    tables: { values },
     onApplied: (_: unknown, listener: (typeof listeners)[0]) => listeners.push(listener),
-    execute: async ({ key, value }: { key: string; value: string }) => {
-      values.set(key, value)
+    execute: async ({ room, key, value }: Record<'room' | 'key' | 'value', string>) => {
+      values(room).set(key, value)
       for (const listener of listeners) listener({ tables: { values: true } })
     }
   }

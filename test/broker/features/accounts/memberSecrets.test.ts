@@ -40,7 +40,12 @@ async function changePassword(t: Test, leader: Broker): Promise<void> {
   t.teardown(() => admin.close())
   await until(() => leader.auth.user('operator') !== undefined)
   const key = memberKeyOf(leader.secrets)
-  await admin.auth.updateUser(leader.address, { username: 'operator', password: 'the new one' })
+  // The change revokes this connection, which a busy broker may close before it has responded.
+  await admin.auth
+    .updateUser(leader.address, { username: 'operator', password: 'the new one' })
+    .catch(error => {
+      if (error.code !== 'CONNECTION') throw error
+    })
   await until(() => memberKeyOf(leader.secrets) !== key)
 }
 
