@@ -247,7 +247,7 @@ t.test('a healthy broker is not reported as down', async t => {
   await run(`context plain -n ${nameServer} --tls false`)
   const restore = `restore -d '${file('backup')}' -c '${conf}' -y`
   t.match(await run(restore), /^1 .*b may be running .*requires TLS.* add -f/s)
-  t.match(await run(`${restore} -f`), /^0 /)
+  t.match(await run(`${restore} -f --withoutPasswords`), /^0 /)
 
   for (const [tls, client, state, remedy] of [
     [TLS_DEFAULTS, ADMIN, 'untrusted', /requires TLS.*tls.client.trustCertPath/],

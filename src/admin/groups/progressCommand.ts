@@ -89,7 +89,7 @@ export const consumerProgress = command({
     }
     if (row.type === 'total') {
       const keys = textOf(row.keyedTopics, topic => keysText(topic, options.key !== null))
-      return format('%nConsume TPS: %.2f%nDiff Total: %d%n%s', row.consumeTps, row.diffTotal, keys)
+      return format('%nConsume TPS: %.2f%nDiff Total: %d%n', row.consumeTps, row.diffTotal) + keys
     }
     const offsets = [row.topic, row.brokerName, row.queueId, row.brokerOffset, row.consumerOffset]
     const client = options.showClientIP ? [row.clientIp ?? 'N/A'] : []

@@ -15,7 +15,7 @@ import {
   parseAddressRule
 } from '../../../../src/broker/features/accounts/acl/addresses.ts'
 import { AccessControl } from '../../../../src/broker/features/accounts/acl/index.ts'
-import { isLoopback } from '../../../../src/platform/index.ts'
+import { getOrInsert, isLoopback } from '../../../../src/platform/index.ts'
 import {
   encodeHost,
   HeartbeatData,

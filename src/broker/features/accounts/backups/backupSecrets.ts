@@ -1,5 +1,5 @@
 import { LogOnce, reasonOf, type Timer } from '../../../../platform/index.ts'
-import { type RemotingCommand, RequestCode } from '../../../../protocol/index.ts'
+import { type RemotingCommand, RequestCode, typedRequest } from '../../../../protocol/index.ts'
 import { STATE_NAME } from '../../../../raft/index.ts'
 import { isRedacted, redactRange, SECRET_NAMESPACES } from '../../../../store/index.ts'
 import type { Feature } from '../../../core/feature.ts'
@@ -79,8 +79,9 @@ function redacting(handler: Handler, { store }: SecurityContext): Handler {
     ...handler,
     async handle(request, ...rest) {
       const response: RemotingCommand | null = await handler.handle(request, ...rest)
-      const { name, offset } = request.extFields ?? {}
-      if (!response?.body || name === STATE_NAME) return response
+      if (!response?.body) return response
+      const { name, offset } = typedRequest(RequestCode.RAFT_READ_BACKUP, request).header
+      if (name === STATE_NAME) return response
       const body = await redactRange(store.raft.log, Number(name) + Number(offset), response.body)
       return { ...response, body }
     }
