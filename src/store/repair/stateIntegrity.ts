@@ -9,6 +9,7 @@ import { isRedacted, SECRET_NAMESPACES } from '../checkpoint/redaction.ts'
 import type { StoreContext } from '../context.ts'
 import { StateDamagedError } from '../database/keyValueStore.ts'
 import { RecordKind } from '../database/tablesCodec.ts'
+import { TEXT_VALUES, ValueMap } from '../values/valueMap.ts'
 import { HASH_NAMESPACE, HASH_ROUND, hashState, type StateHash } from './stateHash.ts'
 
 const CHECK_INTERVAL_MS = 2_000
@@ -18,6 +19,7 @@ const TRANSFER_INTERVAL_MS = 10_000
 const COMPACTED_INTERVAL_MS = 10_000
 const HASHED_BYTES_PER_MS = 8 * 1024
 const COPIED_KEY = Buffer.from(RecordKind.copied)
+const SECRETS = SECRET_NAMESPACES.map(name => new ValueMap(name, TEXT_VALUES))
 
 export interface StateIntegrityHost extends StoreContext {
   readonly checkpoints: Checkpoints
@@ -89,7 +91,7 @@ export class StateIntegrity {
     if (round?.version !== ownVersion() || machine.isReplaying || !this.#task.isScheduled) return
     // A member that joins a restored group replays the rounds from before the backup. Its copy of
     // the log has the passwords overwritten, so its hash would differ from that of the time.
-    if (SECRET_NAMESPACES.some(name => [...tables.values(name).values()].some(isRedacted))) return
+    if (SECRETS.some(map => [...map.encoded(tables).values()].some(isRedacted))) return
     const pending = { roundId: round.id, hash: null, isCopy: false }
     this.hash = pending
     const throttle = async (bytes: number): Promise<void> => {

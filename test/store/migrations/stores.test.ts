@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (starts a broker on each of 22 stores)
 /** The stores of all releases open, whole, with their buckets, name servers and gateways. */
 import { readdirSync, readFileSync } from 'node:fs'
 import t from 'tap'
