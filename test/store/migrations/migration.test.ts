@@ -56,7 +56,10 @@ t.test('the oldest store is whole after a kill at any write of its first start',
   }
   const settings = { ...BROKER_SETTINGS, storePathRootDir: join(directory, 'store') }
   const broker = await startBroker(t, settings, { platform: machine, adapters: { openState } })
-  await until(() => isMigrated)
+  // The next regular checkpoint may be half a minute away, because the copies make each one slow.
+  await until(() => broker.term.isActive)
+  await broker.store.checkpoint()
+  t.ok(isMigrated)
   await halt(broker)
   const versions = new Set<number>()
   for (const [at, copied] of copies.entries())
