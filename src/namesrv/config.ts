@@ -1,3 +1,4 @@
+import { listenHostOf } from '../platform/index.ts'
 import {
   ascii,
   booleanKey,
@@ -164,8 +165,7 @@ export class NamesrvConfig {
 
   /** undefined for all addresses. */
   get bindAddress(): string | undefined {
-    const address = this.values.bindAddress
-    return address === '' || address === '0.0.0.0' ? undefined : address
+    return listenHostOf(this.values.bindAddress)
   }
 
   /**
