@@ -46,7 +46,7 @@ export interface RemotingServerOptions {
   port: number
   /** Other ports with the same service; see `listenAlso`. */
   morePorts?: readonly number[]
-  /** Who may connect. Default: everybody. */
+  /** Rejects clients by their address. By default, all are admitted. */
   protectedMode?: Pick<ProtectedMode, 'rejection'> | undefined
   /** Whether its ports outlive this process if it has a supervisor. */
   supervised?: boolean

@@ -1,4 +1,4 @@
-/** What a consumer's delivery state means for its message (AMQP 1.0 part 3, 3.4). */
+/** Maps a consumer's delivery state to the outcome for its message (AMQP 1.0 part 3, 3.4). */
 import type { Feed, Item } from '../../gateway/index.ts'
 import { Descriptor, messages, OtherOutcome, type Typed } from '../library.ts'
 

@@ -119,7 +119,7 @@ export class LiveConfig {
     this.version = { counter: 0, timestampMs: platform.clock.wallMs() }
   }
 
-  /** What the settings in effect say about clients on other machines. */
+  /** The settings in effect that decide about clients on other machines. */
   get exposure(): Exposure {
     return exposureOf(this.#configured, this.settings)
   }

@@ -69,7 +69,7 @@ export interface DesiredCertificate {
   readonly hosts?: readonly string[]
 }
 
-/** What the new pods demand of other pods and of clients. */
+/** The requirements that the new pods have for other pods and for clients. */
 export interface Protection {
   readonly accounts: boolean
   readonly requiresRaftSecret: boolean

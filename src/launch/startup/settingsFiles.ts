@@ -15,7 +15,7 @@ const MISREAD_ENCODINGS = ['utf-8', 'gbk']
 /** The key that says where a server stores its data. */
 export interface DataKey {
   readonly name: string
-  /** What exists below the path once there is data; '' for the path itself. */
+  /** The entry below the path that exists once there is data; '' for the path itself. */
   readonly marker: string
   /** Returns the path for the key's value, which is undefined if the file does not set it. */
   pathOf(value: string | undefined): string

@@ -20,7 +20,7 @@ export interface TextResponse {
 }
 
 export interface TextServerOptions extends ListenAddress {
-  /** Who may connect. Default: everybody. */
+  /** Rejects clients by their address. By default, all are admitted. */
   readonly protectedMode?: Pick<ProtectedMode, 'rejection'> | undefined
   /** Returns null for an unknown path. An exception becomes a 500 response with its message. */
   readonly handle: (path: string) => Promise<TextResponse | null>

@@ -18,7 +18,7 @@ export function disableProtectedMode(): void {
   isProtectedModeOff = true
 }
 
-/** What a server's configuration says about who is meant to use it. */
+/** The settings of a server that decide whether it serves other machines. */
 export interface Exposure {
   /** Whether clients must prove an account. */
   readonly hasAccounts: boolean

@@ -26,7 +26,7 @@ const SWEEP_MS = 1_000
 export type GrpcHandler = (call: GrpcCall) => void
 
 export interface GrpcListenOptions extends Omit<Http2ListenOptions, 'clock' | 'streamBytesMax'> {
-  /** Who may call. Default: everybody. */
+  /** Rejects clients by their address. By default, all are admitted. */
   readonly protectedMode?: Pick<ProtectedMode, 'rejection'> | undefined
 }
 

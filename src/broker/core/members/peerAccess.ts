@@ -1,4 +1,4 @@
-/** Who may connect to a broker: to its ports for clients, and to that for members. */
+/** Decides who may connect to a broker's ports for clients and for members. */
 import { type Logger, OwnMachine, type Platform, ProtectedMode } from '../../../platform/index.ts'
 import { parseHostText } from '../../../protocol/index.ts'
 import type { PeerGuard, RaftStatus } from '../../../raft/index.ts'
