@@ -17,6 +17,7 @@ import {
 } from '../../../src/protocol/index.ts'
 import { RemotingClient } from '../../../src/remoting/index.ts'
 import { messagesOf } from '../../broker/popClient.ts'
+import { ADVANCE_MS } from '../sim/availability/checker.ts'
 import { NAME_SERVER } from './cluster.ts'
 import { check } from './command.ts'
 import type { Environment } from './environment.ts'
@@ -180,10 +181,16 @@ scripted('short-lived members do not rewrite the record of their filter', async 
 })
 
 /** Starts a consumer of T that adds the tag and the retries of each message to `ran`. */
-async function consumerOf({ cluster }: Environment, tags: string, orderly: boolean, ran: string[]) {
+async function consumerOf(
+  { cluster }: Environment,
+  tags: string,
+  orderly: boolean,
+  ran: string[],
+  platform = cluster.platform
+) {
   const consumer = new PushConsumer({
     nameServers: NAME_SERVER,
-    platform: cluster.platform,
+    platform,
     logger: silentLogger,
     group: 'G',
     consumeFrom: 'first',
@@ -228,6 +235,47 @@ scripted('a pull is repeated with a filter that has changed meanwhile', async en
   await send(environment, 'b a')
   await environment.pause(1_000)
   expect(ran, 'b0,a0')
+})
+
+scripted('the successor of a killed member that pulled soon advances', async environment => {
+  const { cluster } = environment
+  await environment.updateTopic('T', 1)
+  const ran: string[] = []
+  const machine = cluster.addMachine('killed', 33)
+  await consumerOf(environment, 'a || b', false, [], cluster.respawn(machine))
+  await environment.pause(1_000)
+  machine.kill()
+  await consumerOf(environment, 'a', false, ran)
+  await send(environment, 'b a')
+  await environment.pause(ADVANCE_MS)
+  expect(ran, 'a0')
+})
+
+scripted('a pull skips nothing for a member that only reconnects', async environment => {
+  await environment.updateTopic('T', 1)
+  const ran: string[] = []
+  await consumerOf(environment, 'b', false, ran)
+  const a = memberOf(environment, 'a', 'z')
+  await a.heartbeat()
+  await environment.pause(1_000)
+  const { consumers } = await environment.cluster.leader()
+  const disconnect = () => {
+    for (const { clientId, connection } of [...consumers.find('G')!.members.values()])
+      if (clientId !== 'z') connection.close('a balancer has reset it')
+  }
+  await send(environment, 'b a')
+  for (let round = 0; round < 6; round++) {
+    disconnect()
+    expect(await a.pullFrom(0), '0')
+  }
+})
+
+scripted('a pull does not wait for a member that has left again', async environment => {
+  await environment.updateTopic('T', 1)
+  const [a, b] = [memberOf(environment, 'a'), memberOf(environment, 'b')]
+  for (const step of [b.heartbeat, b.leave, b.heartbeat, b.leave, a.heartbeat]) await step()
+  await send(environment, 'b a')
+  expect(await a.pullFrom(0), 'a 2')
 })
 
 for (const type of ['NORMAL', 'PRIORITY'])

@@ -30,6 +30,11 @@ type Needs = Pick<DeliveryContext, 'platform' | 'store' | 'consumers' | 'filters
 const CHECK_MS = 2_000
 /** Time for which a disconnected member still counts, ms. Clients send a heartbeat every 30 s. */
 const RECONNECT_MS = 35_000
+/**
+ * The same for our client in a group that pulls, ms. It repeats its heartbeat every second once it
+ * has lost its connection, and whole queues wait for it meanwhile.
+ */
+const REREGISTER_MS = 10_000
 /** The same for the members of former terms, which may first need 30 s to find this leader. */
 const FAILOVER_MS = 65_000
 /** A member, with its part of the maps, takes as much memory as so many characters. */
@@ -49,6 +54,8 @@ interface Member {
   untilMs: number
   /** Whether it long-polls without heartbeats, as RocketMQ's proxy does for many members. */
   isShared?: boolean
+  /** Whether its heartbeat is that of our client. */
+  readonly isOwn?: boolean
 }
 
 interface Readers extends PoppingGroup {
@@ -59,8 +66,8 @@ interface Readers extends PoppingGroup {
   /** By name, the filters of the group's record. */
   readonly recorded: Map<string, GroupFilter>
   /**
-   * Each counts until a monotonic time, ms. Its record is not removed again meanwhile. Otherwise
-   * each short-lived member would add two entries to the log.
+   * Each counts until a monotonic time, ms. While the group has no members, its record is not
+   * removed again meanwhile. Otherwise each short-lived member would add two entries to the log.
    */
   readonly former: Map<string, { readonly filter: GroupFilter; readonly untilMs: number }>
   characters: number
@@ -216,7 +223,12 @@ export class GroupFilters {
       (this.#admits(readers, subscription)
         ? { ...subscription, name, account }
         : parseFilter(this.#broker.filters, null, null, account))
-    readers.members.set(connection.id, { filter, connection, untilMs: 0 })
+    readers.members.set(connection.id, {
+      filter,
+      connection,
+      untilMs: 0,
+      isOwn: isOwnClient(client)
+    })
   }
 
   #admits({ group, filters }: Readers, filter: Subscription): boolean {
@@ -230,6 +242,16 @@ export class GroupFilters {
     const endMs = this.#broker.platform.clock.monotonicMs() + ms
     const untilMs = Math.max(endMs, members.get(filter.name)?.untilMs ?? 0)
     members.set(filter.name, { filter, connection: null, untilMs })
+  }
+
+  /**
+   * Returns the time for which a member counts after its connection has closed, ms. That alone does
+   * not show that it has ended: after a reset by a balancer, the others would take its queues and
+   * skip its messages just before it returns.
+   */
+  #reconnectMs(readers: Readers, { isOwn }: Member): number {
+    const onlyPulls = this.#records.latest(readers).ways.join() === 'pull'
+    return isOwn === true && onlyPulls ? REREGISTER_MS : RECONNECT_MS
   }
 
   #addFormer({ former }: Readers, name: string, filter: GroupFilter): void {
@@ -252,8 +274,10 @@ export class GroupFilters {
         hasChanged = former.delete(name)
         readers.filters = [...readers.filters]
       }
-      for (const [id, { filter, connection, untilMs }] of members) {
-        if (exists && connection?.closed === true) this.#retain(readers, filter, RECONNECT_MS)
+      for (const [id, member] of members) {
+        const { filter, connection, untilMs } = member
+        if (exists && connection?.closed === true)
+          this.#retain(readers, filter, this.#reconnectMs(readers, member))
         else if (exists && (nowMs < untilMs || this.#isRegistered(readers, connection))) continue
         hasChanged = members.delete(id)
       }
@@ -276,9 +300,10 @@ export class GroupFilters {
     if (readers.characters > 0) this.usage.add(group, readers.characters)
     for (const [name, filter] of live) recorded.set(name, filter)
     for (const [name, filter] of recorded) {
-      if (live.has(name) || former.has(name)) continue
+      // Pulls wait for every recorded filter, so a former one must go once another member is live.
+      if (live.has(name) || (former.has(name) && live.size === 0)) continue
       recorded.delete(name)
-      if (former.size < FORMER_MAX) this.#addFormer(readers, name, filter)
+      if (former.has(name) || former.size < FORMER_MAX) this.#addFormer(readers, name, filter)
     }
     this.#write(readers, way)
   }
