@@ -109,6 +109,22 @@ t.test('a member is filtered neither by the tags of another, nor of one that has
   t.equal(await risks(), '')
 })
 
+t.test('lite pull consumers are named if their filters differ, but not their topics', async t => {
+  const members = ['a', 'b', 'c'].map(id => clientOf(t, JAVA, id))
+  const pulls = { consumeType: 'CONSUME_ACTIVELY' } as const
+  for (const topic of ['Shared', 'Own']) await members[0]!.send(topic, 'm')
+  await members[0]!.heartbeat('lite', { Own: {} }, pulls)
+  await members[1]!.heartbeat('lite', { Shared: { expression: 'paid', version: 1 } }, pulls)
+  t.equal(await risks(), '')
+  await members[2]!.heartbeat('lite', { Shared: { expression: 'sent', version: 2 } }, pulls)
+  t.match(await risks(), /^"b" of lite: pulling with .* Remedy: .* a group for each$/)
+  for (const member of members)
+    await member.invoke(RequestCode.UNREGISTER_CLIENT, {
+      clientID: member.id,
+      consumerGroup: 'lite'
+    })
+})
+
 t.test('clients that no broker can protect are named, with the remedy', async t => {
   for (const id of ['host@123', 'host@fixed'])
     await clientOf(t, GO, id).heartbeat('all', { T: {} }, { messageModel: 'BROADCASTING' })

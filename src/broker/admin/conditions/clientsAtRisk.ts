@@ -10,7 +10,8 @@ import type { ClusterContext } from '../../cluster/context.ts'
 import {
   isPulled,
   isSetToPop,
-  SKIPPED_BY_FILTER
+  SKIPPED_BY_FILTER,
+  waysOf
 } from '../../features/consuming/consumption/index.ts'
 import { type ClientInfo, type ConsumerGroup, isSameFilter } from '../../metadata/clients/index.ts'
 import type { MemberContext } from '../context.ts'
@@ -30,7 +31,7 @@ const SIGNS: Record<NonNullable<ClientRisk['sign']>, Affects> = {
     sharesQueues(group) && group.consumeFromWhere === 'CONSUME_FROM_LAST_OFFSET',
   popsWithoutRetries: member => member.popsWithoutRetries === true,
   differentSubscriptions: (member, group, broker) =>
-    sharesQueues(group) && differs(member, group, broker),
+    group.messageModel === 'CLUSTERING' && differs(member, group, broker),
   sameClientId: (member, group, { consumers }) =>
     group.messageModel === 'CLUSTERING' &&
     // A gRPC client is registered by each proxy that it uses.
@@ -49,6 +50,11 @@ function differs(member: ClientInfo, group: ConsumerGroup, broker: ClusterContex
     const same = newest && all.find(({ subscription }) => isSameFilter(subscription, newest))
     if ((same ?? all[0]!).versions.has(member.connection.id) || topic.startsWith(RETRY_PREFIX))
       continue
+    const subscribes = all.some(({ versions }) => versions.has(member.connection.id))
+    // Pulls stop at the messages of any other member, also of one that pops.
+    if (subscribes && waysOf(broker.store.tables, topic, group.name).includes('pull')) return true
+    // Members that assign their own queues may read different topics.
+    if (!sharesQueues(group)) continue
     const isLocked = (queueId: number) => isPulled(broker, { group: group.name, topic, queueId })
     const pulls = isOwnClient(member)
       ? [...broker.store.queues.queueIds(topic)].some(isLocked)
