@@ -117,7 +117,9 @@ export function createFeatures(broker: Whole, fail: (reason: string) => void): F
   const reports = new ReportService(broker)
   const ordered = new OrderedMode(broker, polls, concurrent.checkPullRetries)
   const workers = new WorkerMode(broker, pops, concurrent)
-  const modes = new DeliveryModes(broker, [lite.mode, keyed], {
+  const modes = new DeliveryModes(broker, {
+    lite: lite.mode,
+    keyed,
     ordered,
     workers,
     pop: concurrent,

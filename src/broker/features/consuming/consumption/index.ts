@@ -23,6 +23,7 @@ export {
   consumptionOf,
   type FilterPeriod,
   filtersAt,
+  hasRecordedMembers,
   leasesAll,
   leasesFrom,
   type Mode,

@@ -7,6 +7,7 @@ import {
   type ConsumerOffset,
   type GroupQueue,
   jsonValues,
+  liteParentOf,
   type StoreTables,
   upgradeFilterHistory,
   upgradeWays,
@@ -20,8 +21,11 @@ import {
 export type Way = (typeof WAYS)[number]
 const WAYS = ['ordered', 'pop', 'pull', 'workers'] as const
 
-/** RocketMQ lets the members of one group receive in different ways. Their mode is `mixed`. */
-export type Mode = Way | 'mixed'
+/**
+ * RocketMQ lets the members of one group receive in different ways. Their mode is `mixed`. A group
+ * that is bound to lite topics, or has begun to consume by key, has that mode whatever they send.
+ */
+export type Mode = Way | 'mixed' | 'lite' | 'keyed'
 
 export type RecordedFilter = readonly [expressionType: string, expression: string]
 
@@ -119,10 +123,26 @@ export function waysOf(tables: StoreTables, topic: string, group: string): reado
   return sortedWays([topic, ...tables.topicsOf(group)].flatMap(own))
 }
 
-/** Returns the mode in which a group consumes a topic; null if it has not begun. */
+/**
+ * Returns the mode in which a group consumes a topic; null if it has not begun. `lite` and `keyed`
+ * are derived instead of stored. They begin and end with entries of their own, so a copy in the
+ * record would be wrong until the leader has written it.
+ */
 export function modeOf(tables: StoreTables, topic: string, group: string): Mode | null {
+  if (liteParentOf(tables.groups.get(group)) === topic) return 'lite'
+  if (tables.keyed.find(topic, group) !== undefined) return 'keyed'
   const ways = waysOf(tables, topic, group)
   return ways.length > 1 ? 'mixed' : (ways[0] ?? null)
+}
+
+/**
+ * Returns whether a group's records list a live member. The ways outlast the last one. Gateways,
+ * and members that pull and select everything, may be missing.
+ */
+export function hasRecordedMembers(tables: StoreTables, group: string): boolean {
+  return tables
+    .topicsOf(group)
+    .some(topic => consumptionOf(tables, topic, group).filters.length > 0)
 }
 
 /**

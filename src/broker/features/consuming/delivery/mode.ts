@@ -78,11 +78,6 @@ export interface DeliveryMode extends GroupProgress {
   extend(change: InvisibleChange): Promise<RemotingCommand>
 }
 
-/** A mode with replicated state of its own, which binds a group to it whatever its members send. */
-export interface BoundMode extends DeliveryMode {
-  binds(topic: string, group: string): boolean
-}
-
 /** Capabilities that only some modes have. A mode has all of a capability, or none of it. */
 export interface Capabilities {
   readonly blockingRetries?: BlockingRetries

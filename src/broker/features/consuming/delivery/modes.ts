@@ -6,16 +6,16 @@ import {
 } from '../../../../protocol/index.ts'
 import type { PopQueueRef, TopicSettings } from '../../../../store/index.ts'
 import type { MetadataContext } from '../../../metadata/context.ts'
-import { isSetToPop, type Way, waysOf } from '../consumption/index.ts'
-import type { BoundMode, DeliveryMode, GroupProgress, Reset, WorkerLeases } from './mode.ts'
+import { isSetToPop, type Mode, modeOf, type Way, waysOf } from '../consumption/index.ts'
+import type { DeliveryMode, GroupProgress, Reset, WorkerLeases } from './mode.ts'
 import type { PopRequest } from './popRequest.ts'
 
 interface Pulls extends GroupProgress {
   mayHaveMembers(topic: string, group: string): boolean
 }
 
-/** The mode that tracks the groups of each recorded way of consuming. */
-export type ModesByWay = Record<Exclude<Way, 'pull'>, DeliveryMode> & { readonly pull: Pulls }
+/** What tracks the groups of each recorded mode. */
+type ModesByName = Record<Exclude<Mode, 'pull' | 'mixed'>, DeliveryMode> & { readonly pull: Pulls }
 
 type Needs = Pick<MetadataContext, 'store' | 'config' | 'consumers'>
 
@@ -24,14 +24,12 @@ export class DeliveryModes {
   /** The first one that claims a pop or a handle gets it. */
   readonly all: readonly DeliveryMode[]
   readonly #broker: Needs
-  readonly #bound: readonly BoundMode[]
-  readonly #byWay: ModesByWay
+  readonly #byName: ModesByName
 
-  constructor(broker: Needs, bound: readonly BoundMode[], byWay: ModesByWay) {
-    this.all = [...bound, byWay.ordered, byWay.pop, byWay.workers]
+  constructor(broker: Needs, byName: ModesByName) {
+    this.all = [byName.lite, byName.keyed, byName.ordered, byName.pop, byName.workers]
     this.#broker = broker
-    this.#bound = bound
-    this.#byWay = byWay
+    this.#byName = byName
   }
 
   forPop(pop: PopRequest): DeliveryMode {
@@ -45,30 +43,26 @@ export class DeliveryModes {
 
   /** Returns the mode that tracks a group on a topic, or on one of its retry topics. */
   forGroup(topic: string, group: string): GroupProgress {
-    return (
-      this.#bound.find(mode => mode.binds(topic, group)) ?? this.#byWay[this.#way(topic, group)]
-    )
+    const { tables } = this.#broker.store
+    const mode = modeOf(tables, topic, group) ?? this.#expectedWay(topic, group)
+    if (mode !== 'mixed') return this.#byName[mode]
+    // The modes that pop also track what members pull, and jobs are popped messages to them.
+    return this.#byName[waysOf(tables, topic, group).includes('ordered') ? 'ordered' : 'pop']
   }
 
   /** Returns whether the broker, rather than its members, keeps a group's position. */
   pops(topic: string, group: string): boolean {
-    return this.forGroup(topic, group) !== this.#byWay.pull
+    return this.forGroup(topic, group) !== this.#byName.pull
   }
 
-  #way(topic: string, group: string): Way {
-    const { tables } = this.#broker.store
-    const ways = waysOf(tables, topic, group)
-    if (ways.length === 1) return ways[0]!
-    // The modes that pop also track what members pull, and jobs are popped messages to them.
-    if (ways.length > 1) return ways.includes('ordered') ? 'ordered' : 'pop'
-    // A group that has not begun will consume as the settings say.
-    const willPop =
-      hasPriorities(tables.topics.get(topic)) || isSetToPop(this.#broker, topic, group)
-    return willPop ? 'pop' : 'pull'
+  /** Returns how a group that has not begun will consume, according to the settings. */
+  #expectedWay(topic: string, group: string): Way {
+    const settings = this.#broker.store.tables.topics.get(topic)
+    return hasPriorities(settings) || isSetToPop(this.#broker, topic, group) ? 'pop' : 'pull'
   }
 
   get workerLeases(): WorkerLeases {
-    return this.#byWay.workers.workerLeases!
+    return this.#byName.workers.workerLeases!
   }
 
   /** Returns why a mode does not allow the topic to change to these settings yet, or null. */
@@ -96,7 +90,7 @@ export class DeliveryModes {
   /** As `GroupProgress.reset`. Also reaches members that pull while others of their group pop. */
   async reset(reset: Reset): Promise<RemotingCommand | null> {
     const { topic, group, isAtBroker } = reset
-    const { pull } = this.#byWay
+    const { pull } = this.#byName
     const mode = this.forGroup(topic.topicName, group)
     const rejection = await mode.reset(reset)
     if (rejection !== null || mode === pull || isAtBroker) return rejection

@@ -80,7 +80,7 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Del
     const polls = [this.polls.pops, this.polls.notifications]
     const waiting = term.hold(new WaitingJobs(broker, term, inFlight, polls, expire))
     const revival: Revival = term.hold(new Revival(broker, term, { inFlight, workers, waiting }))
-    term.hold(new UnreadRetries(broker, term, this.polls))
+    term.hold(new UnreadRetries(broker, term))
   }
 
   /** A pop commits the offset before it responds, but one that is under way may not have yet. */

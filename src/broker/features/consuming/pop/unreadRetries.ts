@@ -16,9 +16,14 @@ import { newTopic } from '../../../metadata/topics/index.ts'
 import { retryTopicsOfPop } from '../../access/accounts/retryNames.ts'
 import { storeOnce } from '../../sending/due/index.ts'
 import { copyForTopic } from '../../sending/pending/delivery.ts'
-import { hasForeignPullers, isPulled, isSetToPop, waysOf } from '../consumption/index.ts'
+import {
+  hasForeignPullers,
+  hasRecordedMembers,
+  isPulled,
+  isSetToPop,
+  waysOf
+} from '../consumption/index.ts'
 import type { DeliveryContext } from '../delivery/context.ts'
-import type { PopPolls } from '../delivery/polls.ts'
 import { nextOffsetOf, queuesOf } from '../delivery/remainingRetries.ts'
 import { FailedMessages } from '../failed/index.ts'
 
@@ -45,14 +50,12 @@ interface Move {
 export class UnreadRetries {
   readonly #broker: DeliveryContext
   readonly #term: LeaderTerm
-  readonly #polls: PopPolls
   /** The groups whose retries are being moved to their POP retry topics. */
   readonly #moving = new Set<string>()
 
-  constructor(broker: DeliveryContext, term: LeaderTerm, polls: PopPolls) {
+  constructor(broker: DeliveryContext, term: LeaderTerm) {
     this.#broker = broker
     this.#term = term
-    this.#polls = polls
     term.periodic(CHECK_MS, () => this.#check())
   }
 
@@ -175,12 +178,7 @@ export class UnreadRetries {
   }
 
   #isAway(group: string): boolean {
-    return (this.#broker.consumers.find(group)?.members.size ?? 0) === 0 && !this.#pops(group)
-  }
-
-  /** Returns whether a member that pops is present. The record outlives the last one. */
-  #pops(group: string): boolean {
-    const untilMs = this.#polls.polledUntil(group)
-    return untilMs !== undefined && untilMs + CHECK_MS > this.#broker.platform.clock.monotonicMs()
+    const { consumers, store } = this.#broker
+    return consumers.find(group) === undefined && !hasRecordedMembers(store.tables, group)
   }
 }
