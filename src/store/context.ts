@@ -4,6 +4,7 @@ import type { StoreCounters } from './counters.ts'
 import type { KeyValueStore } from './database/keyValueStore.ts'
 import type { KeyIndex } from './keys/keyIndex.ts'
 import type { Machine } from './machine.ts'
+import type { MovedFiles } from './moved/movedFiles.ts'
 import type { QueueFiles } from './queues/queueFiles.ts'
 import type { QueueTable } from './queues/queueTable.ts'
 import type { WholeLog } from './read/wholeLog.ts'
@@ -20,6 +21,7 @@ export interface StoreResources {
   readonly queues: QueueTable
   readonly files: QueueFiles
   readonly index: KeyIndex
+  readonly movedFiles: MovedFiles
   readonly counters: StoreCounters
   readonly bootId: string
   readonly delayLevelsMs: readonly number[]

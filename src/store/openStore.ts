@@ -24,6 +24,7 @@ import { CHUNK_RECORDS } from './keys/indexChunk.ts'
 import { KeyIndex } from './keys/keyIndex.ts'
 import { StoreEvents } from './listeners.ts'
 import { skippableIndexOf } from './machine.ts'
+import { MovedFiles } from './moved/movedFiles.ts'
 import { OpenedStore } from './openedStore.ts'
 import type { StoreOptions } from './options.ts'
 import { UNIT_BYTES } from './queues/consumeQueue.ts'
@@ -293,6 +294,7 @@ async function openWithState(
     bufferLimit(platform.memory, 'unwrittenKeys')
   )
   await index.open(restored.runs)
+  const movedFiles = new MovedFiles(platform.disk, directory, logger)
   const store = new OpenedStore({
     ...persistent,
     platform,
@@ -303,6 +305,7 @@ async function openWithState(
     queues,
     files,
     index,
+    movedFiles,
     restored,
     lock,
     bootId,
@@ -336,6 +339,8 @@ async function openWithState(
   }
   try {
     store.attach(await (options.openNode ?? openRaft)(raftOptions, store.appender, store))
+    // The Raft node may just have installed a snapshot with its files.
+    await movedFiles.open()
     // The directory holds leftovers only; the log recreates the queues.
     if (restored.isNew) await platform.disk.remove(join(directory, 'consumequeue'))
   } catch (error) {

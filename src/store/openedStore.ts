@@ -22,6 +22,7 @@ import { dumpState } from './checkpoint/stateDump.ts'
 import { FeatureLevel } from './featureLevel.ts'
 import { type FeatureLookups, featuresOf } from './features.ts'
 import { Machine } from './machine.ts'
+import { MovedReader } from './moved/movedReader.ts'
 import { PageIndex } from './pages/pageIndex.ts'
 import { PageReader } from './pages/pageReader.ts'
 import { QueueSizes } from './queues/queueSizes.ts'
@@ -35,6 +36,7 @@ import { DerivedRepair } from './repair/derivedRepair.ts'
 import { Scrubber } from './repair/scrubber.ts'
 import { StateIntegrity } from './repair/stateIntegrity.ts'
 import { dropIfHidden, Losses } from './retention/losses.ts'
+import { type MovedUsage, Mover } from './retention/mover.ts'
 import { Retention } from './retention/retention.ts'
 import { Trimmer } from './retention/trimmer.ts'
 import { WriteOffs } from './retention/writeOffs.ts'
@@ -75,6 +77,8 @@ export class OpenedStore implements StateMachine {
   readonly #repair: DerivedRepair
   readonly #scrubber: Scrubber
   readonly #trimmer: Trimmer
+  readonly #mover: Mover
+  readonly #movedReader: MovedReader
   readonly #pages: PageIndex
   readonly #wholeLog: WholeLog
   readonly #tiered: TieredStore | null
@@ -129,6 +133,7 @@ export class OpenedStore implements StateMachine {
     )
     const pages = new PageIndex({ ...parts, clock, disk, memory, log })
     this.#pages = pages
+    let keptVersion = tables.kept.version
     this.#machine = new Machine(
       {
         sendIds,
@@ -140,7 +145,9 @@ export class OpenedStore implements StateMachine {
         appender: this.appender,
         delayLevelsMs: parts.delayLevelsMs,
         applied: (changes, kinds) => {
-          if (changes.tables.logStart) clock.atTickEnd(() => this.#trimmer.check())
+          if (changes.tables.logStart || keptVersion !== tables.kept.version)
+            clock.atTickEnd(() => this.#trimmer.check())
+          keptVersion = tables.kept.version
           this.#haveValuesChanged ||= changes.tables.values
           events.applied.emit(changes, kinds)
         },
@@ -153,7 +160,9 @@ export class OpenedStore implements StateMachine {
     const unindexed = { before: restored.unindexedBefore }
     const bucket = () => this.#tiered?.reader ?? null
     const pageReader = new PageReader(pages, log, blocks)
-    const whole = new WholeLog({ tables, pageReader, unindexed, log, bucket })
+    const moved = new MovedReader({ ...parts, memory })
+    this.#movedReader = moved
+    const whole = new WholeLog({ tables, pageReader, moved, unindexed, log, bucket })
     this.#wholeLog = whole
     const shared = {
       ...parts,
@@ -189,7 +198,7 @@ export class OpenedStore implements StateMachine {
       queues: readable,
       counters,
       whole,
-      log: () => (tables.tiered.isOn ? whole : this.node.log),
+      log: () => (tables.tiered.isOn || tables.kept.segments.length > 0 ? whole : this.node.log),
       skipped: subject => this.appender.ready && dropIfHidden(this, subject),
       offsetAt: (queue, position) => lookups.offsetAt(queue, position),
       whenRebuilt: (...block) => this.#repair.whenRebuilt(...block),
@@ -216,7 +225,10 @@ export class OpenedStore implements StateMachine {
     this.#scrubber = new Scrubber({ ...shared, integrity }, parts.scrub, restored.scrub)
     const mustTrim = (): boolean => this.retention.diskUsage.mustTrimAtOnce
     const saveState = parts.lock === null ? null : (path: string) => this.saveState(path, true)
-    this.#trimmer = new Trimmer({ ...shared, lookups, checkpoints, mustTrim, saveState })
+    const rewriteFraction = (): number => this.retention.diskUsage.rewriteFraction
+    const mover = new Mover({ ...shared, rewriteFraction })
+    this.#mover = mover
+    this.#trimmer = new Trimmer({ ...shared, lookups, checkpoints, mover, mustTrim, saveState })
     this.losses = new Losses({ ...shared, timeMs: () => this.node.timeMs() })
     this.featureLevel = new FeatureLevel({ ...shared, status: () => this.node.status() })
     this.#tiered =
@@ -240,6 +252,7 @@ export class OpenedStore implements StateMachine {
         hasBucket: this.#tiered !== null,
         verifier: this.#tiered?.verifier ?? null,
         trimmer: this.#trimmer,
+        moved: mover,
         pinned: events.pinned.emit
       },
       parts.retention
@@ -268,8 +281,13 @@ export class OpenedStore implements StateMachine {
     this.#untrack = [
       log.track(() => Math.max(0, this.appender.pendingBytes - takenBytes())),
       caches.track(() => owners.reduce((sum, owner) => sum + (owner?.memoryBytes ?? 0), 0)),
-      caches.track(() => this.#checkpoints.memoryBytes)
+      caches.track(() => this.#checkpoints.memoryBytes),
+      caches.track(() => this.#mover.memoryBytes + this.#movedReader.memoryBytes)
     ]
+  }
+
+  get moved(): MovedUsage {
+    return this.#mover
   }
 
   get node(): RaftNode {
@@ -320,7 +338,7 @@ export class OpenedStore implements StateMachine {
   }
 
   rank(): Rank {
-    const isIndexing = this.#wholeLog.indexedPosition > this.#wholeLog.keptFrom(0)
+    const isIndexing = this.#wholeLog.indexedPosition > this.#wholeLog.startPosition
     return this.listing + (isIndexing ? Rank.limited : 0)
   }
 
@@ -363,7 +381,7 @@ export class OpenedStore implements StateMachine {
     const isTieredLeader = this.tables.tiered.isOn && this.appender.ready
     return {
       status: this.#tiered?.status ?? null,
-      unindexedBytes: this.#wholeLog.indexedPosition - this.#wholeLog.keptFrom(0),
+      unindexedBytes: this.#wholeLog.indexedPosition - this.#wholeLog.startPosition,
       blocker: isTieredLeader ? this.retention.tiered!.blocker : null
     }
   }
@@ -443,6 +461,7 @@ export class OpenedStore implements StateMachine {
     await this.#pages.close()
     await index.close()
     await files.close()
+    await this.#parts.movedFiles.close()
     await state.close()
     await this.#parts.lock?.release()
   }

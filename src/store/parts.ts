@@ -48,6 +48,9 @@ export { QUEUE_FILE_NAME } from './queues/queueFiles.ts'
 export type { BucketReader } from './read/wholeLog.ts'
 export { scanMessages, visitMessages } from './repair/logScan.ts'
 export { percentOf } from './repair/percent.ts'
+export * from './sorted/cachedMessages.ts'
+export * from './sorted/directory.ts'
+export { Pieces } from './sorted/pieces.ts'
 export {
   belongsToQueue,
   isMarkersTopic,

@@ -32,6 +32,7 @@ import type { Reader } from './read/reader.ts'
 import type { StateIntegrity } from './repair/stateIntegrity.ts'
 import type { DiskUsageView } from './retention/diskUsage.ts'
 import type { Loss, Losses } from './retention/losses.ts'
+import type { MovedUsage } from './retention/mover.ts'
 import type { Retention } from './retention/retention.ts'
 import { lossesOfTopic } from './retention/unconsumed.ts'
 import type { StoreRuntime, TieredRuntime } from './runtime.ts'
@@ -174,6 +175,11 @@ export class WritableStore {
     >
   > {
     return this.#current.retention
+  }
+
+  /** The messages that are kept before the log's start. */
+  get moved(): MovedUsage {
+    return this.#current.moved
   }
 
   /** Sets the meter of all writes. Returns a function that removes it. */
@@ -346,6 +352,7 @@ export class WritableStore {
       RaftNode,
       | 'status'
       | 'log'
+      | 'segments'
       | 'term'
       | 'leaderId'
       | 'ready'

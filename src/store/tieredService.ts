@@ -9,7 +9,7 @@ import type { Command } from './tables/commands.ts'
 
 export interface TieredHost
   extends Omit<StoreContext, 'state' | 'tables'>,
-    Omit<WholeLogHost, 'bucket'> {
+    Omit<WholeLogHost, 'bucket' | 'moved'> {
   readonly checkpoints: Checkpoints
   readonly featureLevel: FeatureLevel
   /**

@@ -34,8 +34,8 @@ const MODULES = {
     ],
     layers: [
       ...['database', 'migrations', 'storeOwner.ts', 'storeLock.ts', 'state'],
-      ...['queues', 'keys', 'pages'],
-      ...['values', 'metadata', 'epochs', 'locks'],
+      ...['queues', 'keys', 'pages', 'sorted'],
+      ...['values', 'metadata', 'epochs', 'locks', 'moved'],
       ...['tables', 'applied.ts', 'listeners.ts', 'featureLevel.ts'],
       ...['read', 'append', 'machine.ts', 'context.ts', 'checkpoint', 'repair', 'tieredService.ts'],
       ...['retention', 'runtime.ts'],

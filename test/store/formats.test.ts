@@ -7,7 +7,6 @@ import {
   readCatalog,
   statePart
 } from '../../src/store/backup/backupFiles.ts'
-import { Directory, encodeDirectory } from '../../src/store/backup/sortedWindow.ts'
 import { PackedChanges } from '../../src/store/database/packedChanges.ts'
 import {
   getPosition,
@@ -39,6 +38,7 @@ import {
   encodeRecord
 } from '../../src/store/metadata/offsetsCodec.ts'
 import { StoredMessageView } from '../../src/store/parts.ts'
+import { Directory, encodeDirectory } from '../../src/store/sorted/directory.ts'
 import { decodeCommands, encodeCommand } from '../../src/store/tables/commandCodec.ts'
 import {
   encodeSendIds,

@@ -307,6 +307,11 @@ export const storeCodes: LogCodes = {
     remedy:
       'See the error, and take a backup: until the next trim, only that can replace a damaged state.'
   },
+  LMQ2085: {
+    level: 'error',
+    summary: 'A file of moved messages is damaged, so this member cannot read some of them.',
+    remedy: 'Check the disk. Another member, or a backup, has the same messages.'
+  },
   LMQ2090: {
     level: 'error',
     summary:

@@ -29,6 +29,10 @@ const BUFFERS = {
   /** Its maximum holds about as many messages as the quota for marks allows. */
   cancelledIndex: [2.5, 1, 86],
   exclusionIndex: [0.8, 1, 16],
+  // Counted as caches, but beyond their share: these fill only while messages outlive the log.
+  movedCache: [3.125, 4, 32],
+  /** A queue gets more messages for a read from a larger window, but it is sorted in memory. */
+  movedWindow: [3.125, 4, 32],
   // caches, with tiered storage
   tieredCache: [6.25, 16, 64],
   tieredUpload: [9.5, 32, 176],

@@ -10,12 +10,13 @@
  * Numbers have 20 digits. The name of a part may end with `-<attempt>` (R-H9). Parts of the log are
  * shared by all backups, and may overlap: committed bytes never change.
  */
+
 import { crc32 } from 'node:zlib'
 import { compareText } from '../../protocol/index.ts'
+import { paddedPosition } from '../sorted/directory.ts'
 import type { BackupTarget } from './backupTarget.ts'
 import { readIfExists } from './verify.ts'
 
-const DIGITS = 20
 /** Maximum size of a part. */
 export const PART_BYTES = 16 * 1024 * 1024
 /** Folder of the parts that tiered storage has sorted (sortedWindow.ts). */
@@ -58,7 +59,7 @@ function isRow(row: Row): boolean {
 }
 
 export function nameOf(...numbers: readonly number[]): string {
-  return numbers.map(number => String(number).padStart(DIGITS, '0')).join('-')
+  return numbers.map(paddedPosition).join('-')
 }
 
 /** Returns the numbers in the name of a listed file; none if it is not ours. */

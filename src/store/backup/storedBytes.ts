@@ -1,5 +1,6 @@
 import { crc32 } from 'node:zlib'
 import type { Manifest } from '../../raft/index.ts'
+import { Directory } from '../sorted/directory.ts'
 import {
   type BackupPoint,
   logPart,
@@ -13,7 +14,7 @@ import {
 } from './backupFiles.ts'
 import { readLatest } from './backupPoints.ts'
 import type { BackupTarget } from './backupTarget.ts'
-import { Directory, inLogOrder, WINDOW_BYTES, windowNames } from './sortedWindow.ts'
+import { inLogOrder, WINDOW_BYTES, windowNames } from './sortedWindow.ts'
 import { readIfExists } from './verify.ts'
 
 /** A part, or a sorted window under the name of its directory. */

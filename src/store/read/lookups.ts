@@ -104,8 +104,8 @@ export interface LookupsHost extends SingleMessagesHost {
 export class Lookups {
   readonly #host: LookupsHost
   readonly #singles: SingleMessages
-  /** Cached, because it takes a read for each queue. Only a trim changes it. */
-  #earliest = { position: 0, timeMs: -1 }
+  /** Cached, because it takes a read for each queue. Only retention changes it. */
+  #earliest = { decision: '', timeMs: -1 }
 
   constructor(host: LookupsHost) {
     this.#host = host
@@ -208,22 +208,31 @@ export class Lookups {
     return found !== null && getUint32(found, 0) === bytes ? found : null
   }
 
-  /** Whether the position is written off, or deleted from both the disk and tiered storage. */
+  /**
+   * Whether the position is written off, or deleted from both the disk and tiered storage. Call it
+   * after a read has found nothing: only that shows which messages of a moved segment are deleted.
+   */
   isDeleted(position: number): boolean {
     return this.#host.whole.readableFrom(position) > position
+  }
+
+  /** Whether only the bucket can have the message at this position. */
+  isRemote(position: number): boolean {
+    return this.#host.whole.isRemote(position)
   }
 
   /** As `messageAt`, but rejects if the message is unreadable. */
   #message(position: number, timeoutMs: number, wait?: BucketWait): Promise<Buffer | null> {
     const local = () => this.#localMessage(position, timeoutMs)
     return this.#host.whole.fromEitherTier(position, local, () =>
-      this.#remoteMessage(position, wait)
+      this.#outsideMessage(position, wait)
     )
   }
 
-  async #remoteMessage(position: number, wait?: BucketWait): Promise<Buffer | null> {
+  async #outsideMessage(position: number, wait?: BucketWait): Promise<Buffer | null> {
     const { whole } = this.#host
     if (!Number.isSafeInteger(position) || this.isDeleted(position)) return null
+    if (whole.isMoved(position)) return await whole.movedMessage(position)
     const head = await limited(whole.lookUp(position, STORED_MESSAGE_FIXED_BYTES), wait)
     if (!isMessageAt(head, 0, position)) return null
     const message = await limited(whole.lookUp(position, getUint32(head, 0)), wait)
@@ -354,6 +363,7 @@ export class Lookups {
     const unit = queue === undefined ? null : await this.unitOf(queue, offset)
     if (unit === null) return -1
     const at = unit.physicalOffset
+    if (whole.isMoved(at)) return await this.#storeTimeOf(at).catch(() => -1)
     if (!whole.isRemote(at)) return await this.#storeTimeOf(at, precision).catch(ifDamaged(-1))
     const estimatedMs = tables.tiered.estimateStoreTime(at)
     if (precision !== 'exact' || whole.isFailing) return estimatedMs
@@ -400,11 +410,12 @@ export class Lookups {
 
   /** Returns the store time of the oldest message that any queue still has; -1 if all are empty. */
   async earliestLogTime(): Promise<number> {
-    const { trim, tiered } = this.#host.tables
-    const { position } = trim
-    if (this.#host.tables.keptFrom(0) < position) return tiered.estimateStoreTime(0)
-    if (this.#earliest.timeMs < 0 || this.#earliest.position !== position)
-      this.#earliest = { position, timeMs: await this.#earliestTime() }
+    const { trim, tiered, kept } = this.#host.tables
+    const isInBucket = this.#host.tables.keptFrom(0) < trim.position
+    if (isInBucket && kept.segments.length === 0) return tiered.estimateStoreTime(0)
+    const decision = `${trim.position} ${kept.version}`
+    if (this.#earliest.timeMs < 0 || this.#earliest.decision !== decision)
+      this.#earliest = { decision, timeMs: await this.#earliestTime() }
     return this.#earliest.timeMs
   }
 
@@ -416,7 +427,8 @@ export class Lookups {
     }
     // Min offsets follow the start of tiered storage with a delay.
     if (position === Number.MAX_SAFE_INTEGER || this.#host.whole.isRemote(position)) return -1
-    return await this.#storeTimeOf(position).catch(ifDamaged(-1))
+    const isMoved = this.#host.whole.isMoved(position)
+    return await this.#storeTimeOf(position).catch(isMoved ? () => -1 : ifDamaged(-1))
   }
 
   /**
@@ -453,7 +465,12 @@ export class Lookups {
     const [from, to] = tables.tiered.rangeOfTime(tables.trim.position, fromMs)
     if (from < whole.indexedPosition && isUnbuilt(queue, queue.minOffset))
       throw new Error(NOT_INDEXED)
-    return [await this.offsetAt(queue, from), await this.offsetAt(queue, to)]
+    // Moved messages are older than the bucket, and its ranges do not describe them.
+    const isFirst = from <= tables.keptFrom(0) && tables.kept.segments.length > 0
+    return [
+      isFirst ? queue.minOffset : await this.offsetAt(queue, from),
+      await this.offsetAt(queue, to)
+    ]
   }
 
   /**

@@ -417,9 +417,9 @@ export class Reader {
     const limits = this.#limits
     if (messages > request.maxMessages || bytes > (request.maxBytes ?? bytes)) return false
     if (request.isBulk === true) return bytes <= BULK_BYTES_MAX
-    // Small pulls reduce the disk load. The bucket's messages are downloaded in larger ranges
-    // either way.
-    return position < this.#hotPosition && !this.#host.whole.isRemote(position)
+    // Small pulls reduce the disk load. Messages outside the log are sorted by queue, and are read
+    // in larger ranges either way.
+    return position < this.#hotPosition && !this.#host.whole.isOutside(position)
       ? messages <= limits.diskCount && bytes <= limits.diskBytes
       : messages <= limits.memoryCount && bytes <= limits.memoryBytes
   }

@@ -1,9 +1,11 @@
 /**
- * Reads the log by position: from disk, or from the group's bucket for positions before the local
- * start.
+ * Reads the log by position. What lies before the local start is in the files of moved messages, or
+ * in the group's bucket.
  */
 
 import type { Entry, LogReader } from '../../raft/index.ts'
+import { firstEndingAfter } from '../metadata/moved.ts'
+import type { MovedReader } from '../moved/movedReader.ts'
 import type { LogRanges, PageReader } from '../pages/pageReader.ts'
 import type { StoreTables } from '../tables/tables.ts'
 import { writtenOff, writtenOffAt } from '../values/writtenOff.ts'
@@ -38,6 +40,7 @@ export interface BucketReader {
 export interface WholeLogHost {
   readonly tables: StoreTables
   readonly pageReader: PageReader
+  readonly moved: MovedReader
   /**
    * Position before which this member's queues and key index do not cover tiered storage; 0 if they
    * are complete.
@@ -61,10 +64,15 @@ export class WholeLog implements MessageLog {
     return this.#host.log().committedPosition
   }
 
+  /** The start of the local log, or of tiered storage. Only moved messages lie before it. */
+  get startPosition(): number {
+    return this.#inLogFrom(0)
+  }
+
   /** First position from which this member's queues and key index have all messages. */
   get indexedPosition(): number {
     const { tables, unindexed } = this.#host
-    return Math.max(this.keptFrom(0), tables.tiered.isOn ? unindexed.before : 0)
+    return Math.max(this.startPosition, tables.tiered.isOn ? unindexed.before : 0)
   }
 
   /** Whether a read from the bucket would probably fail now. */
@@ -74,7 +82,19 @@ export class WholeLog implements MessageLog {
 
   /** Whether only the bucket can have this position. */
   isRemote(position: number): boolean {
-    return this.#host.tables.tiered.isOn && position < this.#host.log().startPosition
+    const { tables, log } = this.#host
+    return tables.tiered.isOn && position < log().startPosition && !this.isMoved(position)
+  }
+
+  /** Whether only a file of moved messages can have this position. */
+  isMoved(position: number): boolean {
+    const { log, moved } = this.#host
+    return position < log().startPosition && moved.segmentAt(position) !== undefined
+  }
+
+  /** Whether the position is before the local log, but may still be readable. */
+  isOutside(position: number): boolean {
+    return this.isRemote(position) || this.isMoved(position)
   }
 
   /** Like `keptFrom`, but also skips a range that is written off. */
@@ -82,16 +102,29 @@ export class WholeLog implements MessageLog {
     return this.keptFrom(writtenOffAt(this.#host.tables, position)?.to ?? position)
   }
 
-  /** Returns the first position from this one on that retention has not deleted. */
+  /**
+   * Returns the first position from this one on that retention has not deleted. In a moved segment,
+   * a message counts as deleted only after a read has missed it.
+   */
   keptFrom(position: number): number {
-    const { startPosition } = this.#host.log()
-    if (!this.isRemote(position)) return Math.max(position, startPosition)
-    return Math.min(this.#host.tables.keptFrom(position), startPosition)
+    const { tables, moved } = this.#host
+    if (this.isMoved(position)) return moved.isAbsent(position) ? position + 1 : position
+    const { segments } = tables.kept
+    const next = segments[firstEndingAfter(segments, position)]?.first ?? Number.POSITIVE_INFINITY
+    return Math.min(this.#inLogFrom(position), Math.max(position, next))
+  }
+
+  #inLogFrom(position: number): number {
+    const { tables, log } = this.#host
+    const { startPosition } = log()
+    if (!tables.tiered.isOn || position >= startPosition) return Math.max(position, startPosition)
+    return Math.min(tables.keptFrom(position), startPosition)
   }
 
   peek(position: number, length: number, hold?: boolean): Buffer | null {
-    if (!this.isRemote(position)) return this.#host.log().peek(position, length, hold)
+    if (!this.isOutside(position)) return this.#host.log().peek(position, length, hold)
     if (writtenOffAt(this.#host.tables, position) !== undefined) return null
+    if (this.isMoved(position)) return this.#host.moved.peek(position, length)
     return this.#host.bucket()?.peek(position, length, hold) ?? null
   }
 
@@ -126,7 +159,7 @@ export class WholeLog implements MessageLog {
       let chunk: Buffer | null
       try {
         chunk = this.peek(position, lengths[next]!, hold)
-        if (chunk === null && !this.isRemote(position))
+        if (chunk === null && !this.isOutside(position))
           chunk = await this.#host.pageReader.read(ranges, next, owner, hold)
         if (chunk === null && next > 0 && this.isRemote(position)) break
         chunk ??= await this.#readOne(position, lengths[next]!, options, next === 0)
@@ -146,7 +179,7 @@ export class WholeLog implements MessageLog {
     return splitChunks(await this.read(ranges, { ...options, holdsChunks: false }), ranges.lengths)
   }
 
-  /** Reads with its whole entry, or from the bucket. Only the first range waits for a repair. */
+  /** Reads with its whole entry, or from outside the log. Only the first range waits for a repair. */
   #readOne(
     position: number,
     length: number,
@@ -158,27 +191,36 @@ export class WholeLog implements MessageLog {
     return this.fromEitherTier(
       position,
       () => log.awaitingRepair(() => log.read(position, length, hold), timeoutMs),
-      () => limited(this.#bucket.read(position, length, 'consume', hold), bucketWait)
+      () =>
+        this.isMoved(position)
+          ? this.#host.moved.read(position, length, true)
+          : limited(this.#bucket.read(position, length, 'consume', hold), bucketWait)
     )
   }
 
-  /** Reads with `local`, or with `remote` if the position leaves the disk before or meanwhile. */
+  /** Reads with `local`, or with `outside` if the position leaves the log before or meanwhile. */
   async fromEitherTier<T>(
     position: number,
     local: () => Promise<T>,
-    remote: () => Promise<T>
+    outside: () => Promise<T>
   ): Promise<T> {
     try {
-      if (!this.isRemote(position)) return await local()
+      if (!this.isOutside(position)) return await local()
     } catch (error) {
-      if (!this.isRemote(position)) throw error
+      if (!this.isOutside(position)) throw error
     }
-    return await remote()
+    return await outside()
   }
 
-  /** Reads from the bucket for a lookup, which is queued separately from consumers. */
+  /** Reads from outside the log for a lookup. The bucket queues it separately from consumers. */
   async lookUp(position: number, length: number): Promise<Buffer> {
+    if (this.isMoved(position)) return await this.#host.moved.read(position, length, false)
     return await this.#bucket.read(position, length, 'lookUp')
+  }
+
+  /** See `MovedReader.message`. */
+  movedMessage(position: number): Promise<Buffer | null> {
+    return this.#host.moved.message(position)
   }
 
   /** See `BucketReader`. */
@@ -193,7 +235,7 @@ export class WholeLog implements MessageLog {
     // A snapshot's log may start after the trim position in its state. The rest would look like a
     // gap.
     if (until > this.#host.tables.trim.position) throw new Error('the log is not applied yet')
-    if (this.keptFrom(from) < until) yield* this.#bucket.entries(from, until)
+    if (this.#inLogFrom(from) < until) yield* this.#bucket.entries(from, until)
   }
 
   get #bucket(): BucketReader {

@@ -168,6 +168,12 @@ export class DiskUsage {
     return this.#percent > this.#forcePercent
   }
 
+  /** See `MoverHost.rewriteFraction`. The fuller the disk, the less a rewrite has to free. */
+  get rewriteFraction(): number {
+    if (this.mustTrimAtOnce) return 1 / 32
+    return this.isLowOnSpace ? 1 / 8 : 1 / 2
+  }
+
   /** Whether the usage has reached the mark at which the log is trimmed. */
   get isNearlyFull(): boolean {
     return this.#percent > this.#forcePercent - this.#stepPercent

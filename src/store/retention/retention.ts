@@ -29,6 +29,7 @@ import {
 import { DiskUsage, type DiskUsageHost, type DiskUsageSettings } from './diskUsage.ts'
 import { firstPinned } from './logPins.ts'
 import type { Losses } from './losses.ts'
+import type { MovedUsage } from './mover.ts'
 import type { Trimmer } from './trimmer.ts'
 import {
   type CountingHost,
@@ -77,6 +78,7 @@ export interface RetentionHost extends DiskUsageHost, CountingHost {
   readonly losses: Losses
   readonly whole: WholeLog
   readonly trimmer: Trimmer
+  readonly moved: MovedUsage
   /** Whether tiered storage is configured on this member. */
   readonly hasBucket: boolean
   /** null if this member has no bucket. */

@@ -12,6 +12,7 @@ import { transactionTable } from '../features/transactions/table.ts'
 import { lockTable } from '../locks/table.ts'
 import { groupTable } from '../metadata/groups.ts'
 import { levelTable } from '../metadata/levels.ts'
+import { movedTable } from '../metadata/moved.ts'
 import { offsetTable } from '../metadata/offsets.ts'
 import { CompactedTopics, LightQueues, TieredRanges } from '../metadata/optional.ts'
 import { sendIdTable } from '../metadata/sendIds.ts'
@@ -30,6 +31,7 @@ export const TABLES = [
   offsetTable,
   sendIdTable,
   trimTable,
+  movedTable,
   epochTable,
   topicEpochTable,
   expiryTable,

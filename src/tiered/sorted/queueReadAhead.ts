@@ -1,9 +1,8 @@
 /** Downloads the next blocks of the queues that are being consumed from sorted windows. */
 import { BoundedMap } from '../../platform/index.ts'
-import { type Directory, isSameTopic } from '../../store/parts.ts'
+import { type Directory, isSameTopic, type QueueSlice } from '../../store/parts.ts'
 import { RUN_BYTES, THRASHING_MS } from '../downloads.ts'
 import { BLOCK_BYTES } from '../layout.ts'
-import type { QueueSlice } from './cachedMessages.ts'
 import { PendingDownloads } from './pendingDownloads.ts'
 import { numbers, type SortedHost, type SortedObjects } from './sortedObjects.ts'
 

@@ -1,6 +1,16 @@
 /** Downloads, verifies (R-H6) and caches the directories, rows and blocks of sorted windows. */
 import { type Clock, endOfTick } from '../../platform/index.ts'
-import { Directory, inLogOrder, type StoredSegment, type TieredView } from '../../store/parts.ts'
+import {
+  CACHED_MESSAGE_BYTES,
+  type CachedBlock,
+  CachedMessages,
+  Directory,
+  inLogOrder,
+  type QueueSlice,
+  type StoredSegment,
+  type TieredView,
+  verifyBlock
+} from '../../store/parts.ts'
 import type { Bucket } from '../bucket.ts'
 import type { CacheBudget } from '../cacheBudget.ts'
 import type { DownloadLimiter } from '../downloadLimiter.ts'
@@ -15,10 +25,13 @@ import {
   type Window,
   windowAt
 } from '../layout.ts'
-import { CACHED_MESSAGE_BYTES, CachedMessages } from './cachedMessages.ts'
 
 /** Blocks that are parsed in one event loop tick. */
 const TICK_BLOCKS = 16
+
+interface DownloadedBlock extends CachedBlock {
+  readonly purpose: Purpose
+}
 
 export interface SortedHost {
   readonly clock: Clock
@@ -30,7 +43,7 @@ export interface SortedHost {
 }
 
 export class SortedObjects {
-  readonly messages = new CachedMessages()
+  readonly messages = new CachedMessages<DownloadedBlock>()
   /** When the cache last evicted a consumer's block unread. Monotonic time, ms. */
   thrashedMs: number = Number.NEGATIVE_INFINITY
   readonly #host: SortedHost
@@ -154,7 +167,7 @@ export class SortedObjects {
   }
 
   /** Returns a closure that retains no other blocks of the request. */
-  #evictor(id: number, slices: ReturnType<CachedMessages['add']>): () => void {
+  #evictor(id: number, slices: QueueSlice<DownloadedBlock>[]): () => void {
     return () => {
       this.#blocks.delete(id)
       this.messages.remove(slices)
@@ -195,7 +208,7 @@ export class SortedObjects {
         throw new Error(`${name} is damaged: it has another size`)
       at = end
     }
-    for (const [i, block] of blocks.entries()) directory.verifyBlock(from + i, block)
+    for (const [i, block] of blocks.entries()) verifyBlock(directory, from + i, block)
     return blocks
   }
 }

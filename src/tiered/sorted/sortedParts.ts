@@ -4,13 +4,13 @@ import { type Clock, endOfTick, partitionPoint } from '../../platform/index.ts'
 import { type Entry, EntryKind, encodeBlank, type LogReader } from '../../raft/index.ts'
 import {
   encodeDirectory,
-  queueKey,
+  keyOfMessage,
+  Pieces,
   REST_KEY,
   ROW_BYTES,
   redactEntry,
   SORTED_BLOCK_BYTES,
   StoredMessageView,
-  topicSeed,
   visitMessages,
   WINDOW_BYTES
 } from '../../store/parts.ts'
@@ -28,10 +28,6 @@ interface SortHost {
    * again for each group of parts that does.
    */
   readonly sortBytes: number
-}
-
-export function keyOfMessage({ bytes, topicStart, topicEnd, queueId }: StoredMessageView): number {
-  return queueKey(topicSeed(bytes.subarray(topicStart, topicEnd)), queueId)
 }
 
 /** Like `partsOf`, with sorted bytes. They follow from the log alone (R-H3). */
@@ -83,10 +79,9 @@ class WindowSorter {
   readonly #segment: EntryRange
   /** The first entry with bytes in the window, or else the segment's last. */
   readonly #firstIndex: number
+  readonly #pieces = new Pieces()
   /** Log offset of each piece, and the end of the last one. */
-  readonly #starts = [0]
-  readonly #queues = new Map<number, { readonly pieces: number[]; bytes: number }>()
-  readonly #blocks: { end: number; crc: number; readonly key: number }[] = []
+  readonly #starts = this.#pieces.starts
 
   constructor(host: SortHost, segment: EntryRange, window: Range, firstIndex: number) {
     this.#host = host
@@ -98,14 +93,14 @@ class WindowSorter {
   add(message: StoredMessageView): void {
     if (message.physicalOffset + message.size > this.window.end) return
     this.#addRest(message.physicalOffset)
-    this.#addPiece(keyOfMessage(message), message.size)
+    this.#pieces.add(keyOfMessage(message), message.size)
   }
 
   /** Yields the window's `parts` with sorted bytes. `log` has them in log order, or is empty. */
   async *sort(log: Buffer, parts: readonly Part[]): AsyncGenerator<Part> {
     const { first, end } = this.window
     this.#addRest(end)
-    const { order, offsets } = await this.#arrange()
+    const { order, offsets, blocks } = await this.#pieces.arrange(this.#host.clock)
     let next = 0
     /** Copies the bytes from this sorted offset on. */
     const fill = (bytes: Buffer, sortedAt: number): void => {
@@ -120,7 +115,7 @@ class WindowSorter {
     let nextBlock = 0
     const addToChecksums = (bytes: Buffer, sortedAt: number): void => {
       for (let at = 0; at < bytes.length; ) {
-        const block = this.#blocks[nextBlock]!
+        const block = blocks[nextBlock]!
         block.crc = crc32(bytes.subarray(at, block.end - sortedAt), block.crc)
         at = block.end - sortedAt
         if (at <= bytes.length) nextBlock += 1
@@ -143,7 +138,7 @@ class WindowSorter {
       if (part.end < end) yield { ...part, bytes, crcs, logCrcs: part.crcs }
       else {
         const positions = await this.#rows(offsets)
-        const directory = encodeDirectory(first, this.#blocks, positions)
+        const directory = encodeDirectory(first, blocks, positions)
         yield { ...part, bytes, crcs, logCrcs: part.crcs, window: { first, directory, positions } }
       }
     }
@@ -188,47 +183,7 @@ class WindowSorter {
   #addRest(position: number): void {
     const bytes = position - this.window.first - this.#starts.at(-1)!
     for (let left = bytes; left > 0; left -= SORTED_BLOCK_BYTES)
-      this.#addPiece(REST_KEY, Math.min(left, SORTED_BLOCK_BYTES))
-  }
-
-  #addPiece(key: number, size: number): void {
-    const queue = this.#queues.get(key) ?? { pieces: [], bytes: 0 }
-    if (queue.bytes === 0) this.#queues.set(key, queue)
-    queue.pieces.push(this.#starts.length - 1)
-    queue.bytes += size
-    this.#starts.push(this.#starts.at(-1)! + size)
-  }
-
-  #sizeOf(piece: number): number {
-    return this.#starts[piece + 1]! - this.#starts[piece]!
-  }
-
-  /** Forms the blocks. Resolves to the pieces in sorted order, and the sorted offset of each. */
-  async #arrange(): Promise<{ order: Uint32Array; offsets: Uint32Array }> {
-    const order = new Uint32Array(this.#starts.length - 1)
-    const offsets = new Uint32Array(order.length)
-    let count = 0
-    let end = 0
-    let freeBytes = 0
-    for (const key of Float64Array.from(this.#queues.keys()).sort()) {
-      const { pieces, bytes } = this.#queues.get(key)!
-      if (bytes > freeBytes || key === REST_KEY) freeBytes = 0
-      for (const piece of pieces) {
-        const size = this.#sizeOf(piece)
-        if (size > freeBytes) {
-          this.#blocks.push({ end, crc: 0, key })
-          freeBytes = SORTED_BLOCK_BYTES
-        }
-        order[count++] = piece
-        offsets[piece] = end
-        end += size
-        freeBytes -= size
-        this.#blocks.at(-1)!.end = end
-        if (count % TICK_PIECES === 0) await endOfTick(this.#host.clock)
-      }
-      if (bytes > SORTED_BLOCK_BYTES) freeBytes = 0
-    }
-    return { order, offsets }
+      this.#pieces.add(REST_KEY, Math.min(left, SORTED_BLOCK_BYTES))
   }
 
   /** Encodes the rows. Pieces that are adjacent in both orders share one. */
@@ -237,7 +192,8 @@ class WindowSorter {
     let at = 0
     for (let piece = 0; piece < offsets.length; piece++) {
       if ((piece + 1) % TICK_PIECES === 0) await endOfTick(this.#host.clock)
-      if (piece > 0 && offsets[piece] === offsets[piece - 1]! + this.#sizeOf(piece - 1)) continue
+      if (piece > 0 && offsets[piece] === offsets[piece - 1]! + this.#pieces.sizeOf(piece - 1))
+        continue
       at = rows.writeUInt32BE(this.#starts[piece]!, at)
       at = rows.writeUInt32BE(offsets[piece]!, at)
     }

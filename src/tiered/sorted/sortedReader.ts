@@ -2,9 +2,8 @@
  * Reads sorted segments by log position. Only a read that misses the cache needs a page of rows;
  * after it, the read-ahead follows the queue.
  */
-import { type Directory, REST_KEY } from '../../store/parts.ts'
+import { bytesAt, type Directory, REST_KEY } from '../../store/parts.ts'
 import { DOWNLOADS_MAX, type Purpose } from '../downloads.ts'
-import { bytesAt } from './cachedMessages.ts'
 import { FIRST_RUN_BYTES, PULL_MESSAGES, QueueReadAhead } from './queueReadAhead.ts'
 import { numbers, type SortedHost, SortedObjects } from './sortedObjects.ts'
 

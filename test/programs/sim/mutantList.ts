@@ -556,7 +556,7 @@ export const MUTANTS: readonly Mutant[] = [
     'a sorted block from the bucket is used whatever its checksum',
     'test',
     'tiered/sorted/sortedObjects.js',
-    'directory.verifyBlock(from + i, block)',
+    'verifyBlock(directory, from + i, block)',
     '',
     { test: 'tiered/reading.test.js' }
   ),

@@ -109,7 +109,7 @@ export class ExclusionIndex {
     exclusion: Exclusion,
     inspection: Inspection
   ): Promise<void> {
-    const { lookups, queues, raft } = this.#broker.store
+    const { lookups, queues } = this.#broker.store
     const start = from - (from % BLOCK_OFFSETS)
     for (let offset = from; inspection.units > 0; ) {
       const at = block.indexOf(Verdict.unknown, offset - start)
@@ -123,7 +123,7 @@ export class ExclusionIndex {
         let isExcluded = exclusion.byTag(tagsCode)
         if (isExcluded === null) {
           // Statistics download nothing from tiered storage.
-          if (!inspection.mayReadMessage || physicalOffset < raft.log.startPosition) return
+          if (!inspection.mayReadMessage || lookups.isRemote(physicalOffset)) return
           const copy = await inspection.reader.at(physicalOffset)
           isExcluded = copy !== null && exclusion.byMessage(copy)
         }

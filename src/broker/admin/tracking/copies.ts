@@ -95,8 +95,9 @@ export class CopyReader {
   ): Promise<Copy | null> {
     if (this.#read.has(position)) return this.#read.get(position)!
     const bytes = this.isFull ? null : await this.#bytesAt(position)
-    if (bytes === null && this.#store.tables.keptFrom(position) === position)
-      this.isComplete = false
+    const { tables, lookups } = this.#store
+    const isKept = tables.keptFrom(position) === position || !lookups.isDeleted(position)
+    if (bytes === null && isKept) this.isComplete = false
     const copy = bytes === null ? null : copyOf(bytes, this.#store)
     if (copy === null || isSelected(copy)) {
       this.#bytes += bytes?.length ?? 0
@@ -107,9 +108,9 @@ export class CopyReader {
   }
 
   async #bytesAt(position: number): Promise<Buffer | null> {
-    const { lookups, raft } = this.#store
+    const { lookups } = this.#store
     // Each failing read of the bucket may take seconds.
-    if (this.#tieredFailure !== null && position < raft.log.startPosition) return null
+    if (this.#tieredFailure !== null && lookups.isRemote(position)) return null
     return await lookups.messageAtOrThrow(position).catch((error: unknown) => {
       this.#tieredFailure = reasonOf(error)
       return null

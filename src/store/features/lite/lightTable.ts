@@ -61,8 +61,8 @@ export interface LightView extends Readonly<Pick<LightQueues, 'isOn' | 'has'>> {
 
 export class LightTable extends LightQueues implements LightView {
   readonly subscriptionUsage = new QuotaUsage()
-  /** Start position of the log. Earlier messages were deleted. */
-  startPosition = 0
+  /** Returns the position before which a queue's messages were deleted. */
+  firstKept: (name: string) => number = () => 0
   readonly #records: LightMemory
   readonly #clients = new Map<string, LightClient>()
   /** Names of groups, which many queues share. */
@@ -326,8 +326,9 @@ export class LightTable extends LightQueues implements LightView {
   /** Advances the queue's start if its first messages were trimmed from the log. */
   override advanceStart(queue: LightQueue): void {
     const { units } = this.#records
-    const start = this.startPosition
-    if (queue.first === NO_UNIT || units.position(queue.first) >= start) return
+    if (queue.first === NO_UNIT) return
+    const start = this.firstKept(queue.name)
+    if (units.position(queue.first) >= start) return
     while (queue.first !== NO_UNIT && units.position(queue.first) < start) queue.dropFirstUnit()
     this.checkpoint.deleteBlocks(queue, queue.memoryFrom)
     queue.minOffset = queue.memoryFrom

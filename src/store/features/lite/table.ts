@@ -1,9 +1,9 @@
 import { topicTypeOf } from '../../../protocol/index.ts'
 import type { Own as EpochTables } from '../../epochs/table.ts'
 import type { GroupsView } from '../../metadata/groups.ts'
+import type { MovedView } from '../../metadata/moved.ts'
 import { type OffsetTables, setLightOffset } from '../../metadata/offsets.ts'
 import type { TopicsView } from '../../metadata/topics.ts'
-import type { TrimView } from '../../metadata/trims.ts'
 import { command, Pressure, type Table } from '../../state/table.ts'
 import { LITE_STARTS } from '../../values/liteStarts.ts'
 import type { ValueTables } from '../../values/table.ts'
@@ -19,7 +19,7 @@ export interface Needs
     EpochTables,
     TopicsView,
     GroupsView,
-    TrimView,
+    MovedView,
     ValueTables {
   readonly light: LightTable
   readonly orders: PopOrderTable
@@ -100,7 +100,7 @@ export const lightTable = {
     valueTable.apply(LITE_STARTS.put(group, null))
   },
   trimmed(tables) {
-    tables.light.startPosition = tables.keptFrom(0)
+    tables.light.firstKept = tables.firstKept
   },
   invariants: { 'subscriptions are counted': ({ light }) => light.subscriptions >= 0 }
 } satisfies Table<Needs>

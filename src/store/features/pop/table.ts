@@ -1,5 +1,6 @@
 import type { GroupsView } from '../../metadata/groups.ts'
 import type { LevelView } from '../../metadata/levels.ts'
+import { MOVING_LEVEL } from '../../metadata/moved.ts'
 import { moveOffset, type OffsetTables } from '../../metadata/offsets.ts'
 import type { TopicsView } from '../../metadata/topics.ts'
 import type { TrimView } from '../../metadata/trims.ts'
@@ -47,9 +48,10 @@ function popChange({ pops }: Needs, { change }: { change: PopChange }): boolean 
   return pops.change(change)
 }
 
-/** Consumers of tiered storage always have old messages in flight. The bucket keeps those. */
-function pinned({ pops, tiered, trim }: Needs): number {
-  if (!tiered.isOn) return pops.oldestPosition
+/** Consumers of a backlog have old messages in flight. The bucket or the moved files keep those. */
+function pinned({ pops, tiered, trim, featureLevel }: Needs): number {
+  const keepsOlder = tiered.isOn || featureLevel >= MOVING_LEVEL
+  if (!keepsOlder || pops.oldestPosition >= trim.position) return pops.oldestPosition
   let position = Number.POSITIVE_INFINITY
   for (const { oldestPosition } of pops.all())
     if (oldestPosition >= trim.position) position = Math.min(position, oldestPosition)
@@ -110,7 +112,7 @@ export const popTable = {
     if (checkpoint !== null) pops.relocated(checkpoint, queueOffset, copy.physicalOffset)
   },
   unacknowledged: ({ pops }) => [...pops.all()],
-  oldestReadable: ({ pops }) => pops.oldestPosition,
+  oldestReadable: tables => (tables.tiered.isOn ? tables.pops.oldestPosition : pinned(tables)),
   pinned,
   invariants: { 'each queue with a pop has a checkpoint': ({ pops }) => pops.count >= pops.queues }
 } satisfies Table<Needs>

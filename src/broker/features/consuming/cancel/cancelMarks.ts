@@ -292,7 +292,7 @@ export class CancelMarks {
       for (const [key, [level, offset]] of cancelledOf(topic).entries(tables)) {
         const hasLeft = level !== undefined && tables.delayProgress(level) > offset!
         const isDeleted =
-          Number(key) < Math.max(tables.keptFrom(0), tables.topicEpochs.startOf(topic))
+          Number(key) < Math.max(tables.firstKept(topic), tables.topicEpochs.startOf(topic))
         if (removed.length < SWEEP_MAX && (hasLeft || isDeleted))
           removed.push(term.execute(cancelledOf(topic).put(key, null), { topic }))
       }

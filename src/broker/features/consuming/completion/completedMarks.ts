@@ -79,7 +79,7 @@ export class CompletedMarks {
       if (mark === undefined) return false
       const [origin, topic, queueId, offset] = mark
       const position = Number(key)
-      const firstKept = Math.max(tables.keptFrom(0), tables.topicEpochs.startOf(origin))
+      const firstKept = Math.max(tables.firstKept(topic), tables.topicEpochs.startOf(origin))
       if (position < firstKept || !tables.groups.has(group) || !tables.topics.has(origin))
         return true
       if (!tests.has(origin))

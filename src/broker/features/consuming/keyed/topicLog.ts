@@ -64,7 +64,7 @@ export interface Slice {
 export function topicLog(store: Store, topic: string, group = ''): TopicLog {
   let wait = store.lookups.bucketWait()
   const isGone = (position: number): boolean =>
-    position < store.tables.keptFrom(position) ||
+    position < store.tables.firstKept(topic) ||
     store.lookups.isDeleted(position) ||
     store.tables.visibility(topic, group).reasonAt(position) !== null
   return {

@@ -3,6 +3,7 @@ import {
   dropIfHidden,
   MARKERS_TOPIC,
   type MessageInput,
+  MOVING_LEVEL,
   relocatedCopy,
   type Store,
   subjectIn
@@ -45,9 +46,10 @@ async function* copiesBefore(
   term: LeaderTerm,
   before: number
 ): AsyncGenerator<MessageInput> {
-  const { pops, tiered, trim } = store.tables
-  // Messages in tiered storage block only its expiry, not local retention.
-  const from = tiered.isOn && before > trim.position ? trim.position : 0
+  const { pops, trim } = store.tables
+  // Moved messages block no trim, and those in tiered storage block only its expiry.
+  const keepsOlder = store.tables.tiered.isOn || store.featureLevel.current >= MOVING_LEVEL
+  const from = keepsOlder && before > trim.position ? trim.position : 0
   const blocking = [...pops.all()]
     .filter(({ oldestPosition }) => oldestPosition >= from && oldestPosition < before)
     .flatMap(checkpoint => checkpoint.remainingOffsets().map(offset => ({ checkpoint, offset })))

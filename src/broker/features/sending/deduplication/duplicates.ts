@@ -64,7 +64,8 @@ export async function sendOfMarker(store: Store, marker: Buffer): Promise<Earlie
   const position = getPhysicalOffset(marker, 0) + marker.length
   const message = await store.lookups.messageAtOrThrow(position)
   // The bucket has no messages of deleted or compacted topics, which must not block their keys.
-  if (message === null && position < store.raft.log.startPosition) return null
+  const { lookups } = store
+  if (message === null && (lookups.isRemote(position) || lookups.isDeleted(position))) return null
   if (message === null) throw unreadableError()
   const sent = storedSend(message)
   return sent && Object.assign(sent, { bytes: message })

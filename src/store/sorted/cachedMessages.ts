@@ -1,11 +1,10 @@
 /**
  * Finds the messages of cached sorted blocks by log position. Each message has its position in its
- * header, so a consumer downloads no index for them.
+ * header, so a consumer reads no rows for them.
  */
 import { partitionPoint } from '../../platform/index.ts'
-import { type Directory, REST_KEY, StoredMessageView } from '../../store/parts.ts'
-import type { Purpose } from '../downloads.ts'
-import { keyOfMessage } from './sortedParts.ts'
+import { StoredMessageView } from '../storedMessageView.ts'
+import { type Directory, keyOfMessage, REST_KEY } from './directory.ts'
 
 /** Log that one map covers. A single map would stall the event loop whenever it is rehashed. */
 const SHARD_BYTES = 4 * 1024 * 1024
@@ -16,12 +15,11 @@ export interface CachedBlock {
   readonly directory: Directory
   readonly number: number
   readonly bytes: Buffer
-  readonly purpose: Purpose
 }
 
 /** The messages of one queue in a block. */
-export interface QueueSlice {
-  readonly block: CachedBlock
+export interface QueueSlice<Block extends CachedBlock = CachedBlock> {
+  readonly block: Block
   readonly key: number
   readonly positions: number[]
   /** Offset of each message in the block, and the end of the last one. */
@@ -29,14 +27,14 @@ export interface QueueSlice {
   wasConsumed: boolean
 }
 
-export class CachedMessages {
-  readonly #shards = new Map<number, Map<number, QueueSlice>>()
+export class CachedMessages<Block extends CachedBlock = CachedBlock> {
+  readonly #shards = new Map<number, Map<number, QueueSlice<Block>>>()
   readonly #view = new StoredMessageView()
 
   /** Adds the messages of a verified block. */
-  add(block: CachedBlock): QueueSlice[] {
+  add(block: Block): QueueSlice<Block>[] {
     const { directory, number, bytes } = block
-    const slices: QueueSlice[] = []
+    const slices: QueueSlice<Block>[] = []
     if (directory.keyOf(number) === REST_KEY) return slices
     const view = this.#view
     for (let at = 0; view.read(bytes, at, bytes.length) === null; at += view.size) {
@@ -63,7 +61,7 @@ export class CachedMessages {
   }
 
   /** Returns the slice with the message that starts at this position. */
-  find(position: number): QueueSlice | undefined {
+  find(position: number): QueueSlice<Block> | undefined {
     return this.#shards.get(shardOf(position))?.get(position % SHARD_BYTES)
   }
 }

@@ -1,0 +1,156 @@
+/** The files of moved messages on this member's disk. */
+import { dirname, join } from 'node:path'
+import { type Disk, type DiskFile, type Logger, Mutex } from '../../platform/index.ts'
+import { firstEndingAfter, rangeAt, type SegmentRange } from '../metadata/moved.ts'
+import { FileCache } from '../queues/fileCache.ts'
+import { MovedDamagedError, MovedFile, movedFileName, parseMovedName } from './movedFile.ts'
+
+/** Relative to the store's directory. The files belong to the log: nothing can rebuild them. */
+export const MOVED_DIRECTORY: string = join('raft', 'moved')
+const OPEN_FILES_MAX = 16
+const UNFINISHED = '.unfinished'
+/** A read that fails with one of these codes would fail again, unlike one without descriptors. */
+const DAMAGE_CODES: ReadonlySet<string | undefined> = new Set(['ENOENT', 'EIO'])
+
+export class MovedFiles {
+  /** Called when a file is first found to be damaged. */
+  onDamage: (file: MovedFile) => void = () => {}
+  readonly #disk: Disk
+  readonly #directory: string
+  readonly #logger: Logger
+  readonly #handles: FileCache
+  /** Held while a name refers to another file than `#files` says. */
+  readonly #renaming = new Mutex()
+  readonly #files: MovedFile[] = []
+  readonly #damaged = new WeakSet<MovedFile>()
+
+  /** `directory`: the store's. */
+  constructor(disk: Disk, directory: string, logger: Logger) {
+    this.#disk = disk
+    this.#directory = join(directory, MOVED_DIRECTORY)
+    this.#logger = logger
+    this.#handles = new FileCache(disk, OPEN_FILES_MAX)
+  }
+
+  /** In log order. */
+  get all(): readonly MovedFile[] {
+    return this.#files
+  }
+
+  /** Lists the files, and deletes those that a crash has left unfinished. */
+  async open(): Promise<void> {
+    for (const { name, bytes } of await this.#disk.list(this.#directory)) {
+      const segment = parseMovedName(name)
+      if (segment !== null) this.#files.push(this.#fileOf(segment, bytes))
+      else if (name.endsWith(UNFINISHED)) await this.#disk.remove(join(this.#directory, name))
+    }
+  }
+
+  close(): Promise<void> {
+    return this.#handles.closeAll()
+  }
+
+  at(position: number): MovedFile | undefined {
+    return rangeAt(this.#files, position)
+  }
+
+  /** Whether a read or a verification has found damage in the file. */
+  isDamaged(file: MovedFile): boolean {
+    return this.#damaged.has(file)
+  }
+
+  /**
+   * Runs a read on the file of a segment, and again if that is replaced meanwhile. Rejects with
+   * MovedDamagedError if the file is missing or damaged.
+   */
+  async use<T>(segment: SegmentRange, read: (file: MovedFile) => Promise<T>): Promise<T> {
+    const file = this.at(segment.first)
+    if (file === undefined) throw new MovedDamagedError(segment, 'is missing')
+    try {
+      return await read(file)
+    } catch (error) {
+      if (!(error instanceof MovedDamagedError)) throw error
+      await this.#renaming.settled()
+      if (this.at(segment.first) !== file) return await this.use(segment, read)
+      this.#reportDamage(file, error)
+      throw error
+    }
+  }
+
+  /**
+   * Creates or replaces the file of a segment, durably. `fill` writes its bytes; if that rejects,
+   * the old file stays. Only one call for a segment may run at a time.
+   */
+  async write(segment: SegmentRange, fill: (file: DiskFile) => Promise<void>): Promise<MovedFile> {
+    const disk = this.#disk
+    const path = this.#pathOf(segment)
+    const unfinished = path + UNFINISHED
+    await disk.makeDirectory(this.#directory)
+    await disk.syncDirectory(dirname(this.#directory))
+    try {
+      const written = this.#fileOf(segment, await this.#fill(unfinished, fill))
+      await this.#renaming.run(async () => {
+        await disk.rename(unfinished, path)
+        await this.#handles.drop(path)
+        this.#set(segment, [written])
+      })
+      await disk.syncDirectory(this.#directory)
+      return written
+    } finally {
+      await disk.remove(unfinished)
+    }
+  }
+
+  async remove(segment: SegmentRange): Promise<void> {
+    const path = this.#pathOf(segment)
+    await this.#renaming.run(async () => {
+      await this.#disk.remove(path)
+      await this.#handles.drop(path)
+      this.#set(segment, [])
+    })
+  }
+
+  /** Resolves to the size of the file. */
+  async #fill(path: string, fill: (file: DiskFile) => Promise<void>): Promise<number> {
+    await this.#disk.remove(path)
+    const file = await this.#disk.open(path, { create: true })
+    try {
+      await fill(file)
+      await file.datasync()
+      return await file.size()
+    } finally {
+      await file.close()
+    }
+  }
+
+  #set({ first }: SegmentRange, files: readonly MovedFile[]): void {
+    const at = firstEndingAfter(this.#files, first)
+    this.#files.splice(at, this.#files[at]?.first === first ? 1 : 0, ...files)
+  }
+
+  #pathOf(segment: SegmentRange): string {
+    return join(this.#directory, movedFileName(segment))
+  }
+
+  #fileOf(segment: SegmentRange, bytes: number): MovedFile {
+    const path = this.#pathOf(segment)
+    return new MovedFile(segment, bytes, async (at, length) => {
+      const target = Buffer.allocUnsafeSlow(length)
+      try {
+        const read = await this.#handles.use(path, false, file => file.read(target, 0, length, at))
+        return target.subarray(0, read)
+      } catch (error) {
+        const { code } = error as NodeJS.ErrnoException
+        if (!DAMAGE_CODES.has(code)) throw error
+        throw new MovedDamagedError(segment, `cannot be read (${code})`, { cause: error })
+      }
+    })
+  }
+
+  #reportDamage(file: MovedFile, { message }: MovedDamagedError): void {
+    if (this.#damaged.has(file)) return
+    this.#damaged.add(file)
+    this.#logger.error('LMQ2085: A file of moved messages is damaged', { reason: message })
+    this.onDamage(file)
+  }
+}
