@@ -21,6 +21,7 @@ export function storeReportText(report: StoreReport): string {
   } else {
     describeLog(report.log, lines)
   }
+  describeMoved(report, lines)
   describeState(report, lines)
   lines.push(report.isWhole ? 'The store is intact.' : 'The store is DAMAGED.')
   return `${lines.join('\n')}\n`
@@ -44,6 +45,11 @@ export function restorePlanText(plan: Omit<RestorePlan, 'report'>): string {
   if (faults.some(({ index }) => index <= kept))
     lines.push(
       '  applied entries are damaged, and are kept: run mqadmin raftWriteOff after the start'
+    )
+  if (plan.movedProblems.length > 0)
+    lines.push(
+      "  consumers stop at the messages of these files. Copy each from another member's raft/moved, or restore a backup instead:",
+      ...limited(plan.movedProblems).map(problem => `    ${problem}`)
     )
   if (cutFrom !== null) {
     lines.push(
@@ -114,6 +120,19 @@ function faultText({ index, position, sizeBytes, term, headerCrc }: Fault): stri
       ? 'unknown: the leader replaces it'
       : `known${term === null ? '' : `, term ${term}`}: any member that has it can repair it`
   return `entry ${index} at ${position}${size} is damaged; its identity is ${known}`
+}
+
+function describeMoved({ moved: { files, bytes, problems } }: StoreReport, lines: string[]): void {
+  if (files + problems.length === 0) return
+  lines.push(`moved messages: ${files} files in raft/moved, ${bytes} bytes`)
+  for (const problem of limited(problems)) lines.push(`  ${problem}`)
+  if (problems.length > 0)
+    lines.push('  the log no longer has these messages: only another member or a backup has them')
+}
+
+function limited(problems: readonly string[]): string[] {
+  const more = problems.length - FAULTS_SHOWN_MAX
+  return [...problems.slice(0, FAULTS_SHOWN_MAX), ...(more > 0 ? [`and ${more} more`] : [])]
 }
 
 function describeState({ log, state, derived }: StoreReport, lines: string[]): void {

@@ -8,6 +8,7 @@ import { checkLevel, type LevelReport } from '../database/levelCheck.ts'
 import { openLevelStore } from '../database/levelStore.ts'
 import type { RunRecord } from '../keys/indexRun.ts'
 import { KeyIndex } from '../keys/keyIndex.ts'
+import type { SegmentRange } from '../metadata/moved.ts'
 import { UNIT_BYTES } from '../queues/consumeQueue.ts'
 import { BlockGeometry, QueueChecksums } from '../queues/queueChecks.ts'
 import { QueueFiles } from '../queues/queueFiles.ts'
@@ -15,10 +16,11 @@ import { QueueTable } from '../queues/queueTable.ts'
 import { percentOf } from '../repair/percent.ts'
 import { lockStore } from '../storeLock.ts'
 import { createTables } from '../tables/tables.ts'
+import { checkMoved, type MovedReport } from './checkMoved.ts'
 
 const QUEUE_FILE_UNITS = 300_000
 
-export type CheckPart = 'log' | 'state' | 'queues' | 'keys'
+export type CheckPart = 'log' | 'state' | 'queues' | 'keys' | 'moved messages'
 
 export interface CheckOptions {
   readonly platform: Platform
@@ -51,7 +53,10 @@ export interface StoreReport {
     readonly appliedIndex: number
     readonly queues: readonly QueueReport[]
     readonly runs: readonly { readonly run: RunRecord; readonly isWhole: boolean }[]
+    /** The segments whose kept messages are moved, or will be before their trim. */
+    readonly movedSegments: readonly SegmentRange[]
   } | null
+  readonly moved: MovedReport
   readonly isWhole: boolean
 }
 
@@ -70,7 +75,14 @@ export async function checkStore(options: CheckOptions): Promise<StoreReport> {
     const state = await checkLevel(disk, join(directory, 'state'))
     const hasState = !state.isEmpty && state.faults.length === 0 && state.cut === null
     const derived = hasState ? await checkDerived(options) : null
-    return { log, logProblem, state, derived, isWhole: isWhole(log, state, derived) }
+    const moved = await checkMoved({
+      disk,
+      directory,
+      needed: neededSegments(log, derived),
+      progress: percent => progress?.('moved messages', percent)
+    })
+    const isIntact = isWhole(log, state, derived) && moved.problems.length === 0
+    return { log, logProblem, state, derived, moved, isWhole: isIntact }
   } finally {
     await lock.release()
   }
@@ -115,7 +127,8 @@ async function checkDerived({
   try {
     const queues = new QueueTable()
     const bootId = await platform.host.bootId()
-    const restored = await restore(state, createTables(), queues, bootId, silentLogger)
+    const tables = createTables()
+    const restored = await restore(state, tables, queues, bootId, silentLogger)
     const fileUnits = restored.queueFileUnits ?? QUEUE_FILE_UNITS
     const checks = new QueueChecksums(state, new BlockGeometry(fileUnits * UNIT_BYTES))
     const files = new QueueFiles(platform, join(directory, 'consumequeue'), checks)
@@ -143,10 +156,22 @@ async function checkDerived({
       progress?.('keys', percentOf(i + 1, restored.runs.length))
     }
     await index.close()
-    return { appliedIndex: restored.appliedIndex, queues: queueReports, runs }
+    const movedSegments = tables.kept.segments
+    return { appliedIndex: restored.appliedIndex, queues: queueReports, runs, movedSegments }
   } finally {
     await state.close()
   }
+}
+
+/** Returns the segments of which only a file of moved messages is left; null if that is unknown. */
+function neededSegments(
+  log: LogInspection | null,
+  derived: StoreReport['derived']
+): SegmentRange[] | null {
+  const hardState = log?.hardState
+  // An unfinished switch to a snapshot replaces the state.
+  if (derived === null || !hardState || hardState.install !== '') return null
+  return derived.movedSegments.filter(({ end }) => end <= hardState.start.position)
 }
 
 function isWhole(

@@ -16,6 +16,7 @@ import type { StoreOptions } from '../options.ts'
 import { QueueTable } from '../queues/queueTable.ts'
 import { lockRealStore, lockStore } from '../storeLock.ts'
 import { createTables } from '../tables/tables.ts'
+import { removeMovedAfter } from './checkMoved.ts'
 import { type CheckOptions, checkStore, type StoreReport } from './checkStore.ts'
 import { DERIVED_DIRECTORIES } from './rebuildStore.ts'
 
@@ -49,6 +50,8 @@ export interface RestorePlan {
    */
   readonly uncertainty: string | null
   readonly faults: readonly Fault[]
+  /** See `MovedReport.problems`. The new group cannot read the messages of these files. */
+  readonly movedProblems: readonly string[]
   /** First entry that must be discarded; null if there is none. */
   readonly cutFrom: number | null
 }
@@ -81,6 +84,7 @@ export async function planRestore(options: CheckOptions): Promise<RestorePlan> {
     knownCommit: log.hardState.commit,
     uncertainty: log.recovery.recovering,
     faults,
+    movedProblems: report.moved.problems,
     cutFrom
   }
   assertHasState(plan)
@@ -171,6 +175,10 @@ export async function restoreGroup(options: RestoreOptions): Promise<NewGroup> {
       for (const name of DERIVED_DIRECTORIES) await disk.remove(join(directory, name))
       await disk.syncDirectory(directory)
     }
+    // A crash may have left the file of a segment that is still in the log. New messages will take
+    // the discarded positions, and a member does not move a segment that has a file.
+    const cut = plan.faults.find(({ index }) => index === plan.cutFrom)
+    if (cut !== undefined) await removeMovedAfter(disk, directory, cut.position)
     return await newGroupOf(options, plan.cutFrom)
   } finally {
     await lock.release()
