@@ -13,10 +13,12 @@ import {
   response
 } from '../../src/protocol/index.ts'
 import type { RaftNode } from '../../src/raft/index.ts'
+import type { WritableStore } from '../../src/store/index.ts'
 import { halt, newDirectory, type Settings, TestClient, until } from '../broker/helpers.ts'
 import { LiteClient } from '../broker/liteClient.ts'
 import { Group } from '../broker/threeMembers.ts'
 import { register, seen, startNameServer } from '../namesrv/helpers.ts'
+import { moveAll } from '../store/moved/helpers.ts'
 import { json } from './controlledGroup.ts'
 import { attempt, caughtUp, copyOf, copySettings } from './copies.ts'
 import { RocketMqMaster } from './rocketmqMaster.ts'
@@ -76,6 +78,60 @@ t.test('a group whose next message has expired skips none of the returned ones',
     text: /first messages since the cutover have expired/
   })
   t.equal(offsets['Fill0@fill_g']?.[0], end)
+})
+
+/** The group delivers overdue delayed messages after the cutover, also to Fill2. */
+const OTHERS = { Fill1: { '*': 0 }, Fill2: { '*': 0 } }
+
+/** Sends 8 large messages to two topics, of which `fill_g` has consumed 2 of the first. */
+async function withBacklogs(t: Test) {
+  let offsets: Record<string, Record<string, number>> = {}
+  const group = await replaced(t, { mappedFileSizeCommitLog: '65536' }, source => {
+    offsets = source.keepOffsets()
+  })
+  const { master, client } = group
+  const store = group.broker.store as WritableStore
+  for (const physicalOffset of [...store.tables.transactions.keys()])
+    await store.execute({ type: 'closeTransaction', physicalOffset })
+  const end = master.ends.get('Fill0/0')!
+  for (let n = 0; n < 8; n++)
+    for (const topic of ['Fill0', 'Fill1']) await client.send(topic, Buffer.alloc(20_000, n))
+  const consumed = { group: 'fill_g', topic: 'Fill0', queueId: 0, offset: end + 2 }
+  await store.execute({ type: 'commitOffsets', offsets: [consumed] })
+  const positionOf = async (offset: number) =>
+    (await store.lookups.unit('Fill0', 0, end + offset))!.physicalOffset
+  return {
+    ...group,
+    store,
+    positionOf,
+    /** Returns how many messages of its queue 0 each topic lacks in RocketMQ. */
+    lacking: () =>
+      ['Fill0', 'Fill1', 'Fill2'].map(
+        topic => store.queues.maxOffset(topic, 0) - master.ends.get(`${topic}/0`)!
+      ),
+    consumed: () => offsets['Fill0@fill_g']![0]! - end
+  }
+}
+
+t.test('moved messages are returned, although the log begins after the cutover', async t => {
+  const { store, rollback, positionOf, lacking, consumed } = await withBacklogs(t)
+  const first = await positionOf(0)
+  t.ok((await moveAll(store, { Fill0: { 0: first }, ...OTHERS })) > (await positionOf(5)))
+  const { status, text } = await rollback()
+  t.equal(status, 0, text)
+  t.notMatch(text, /expired/)
+  t.strictSame(lacking(), [0, 0, 0])
+  t.equal(consumed(), 2)
+})
+
+t.test('only the queues that lack messages are named, and the rest is returned', async t => {
+  const { store, rollback, positionOf, lacking, consumed } = await withBacklogs(t)
+  await moveAll(store, { Fill0: { 0: await positionOf(1) }, ...OTHERS })
+  t.match(await rollback(), { status: 1, text: /have expired in Fill0\/0, so RocketMQ/ })
+  t.ok(lacking()[1]! >= 8)
+  t.match(await rollback('-f'), { status: 0, text: /expired in Fill0\/0, and were not returned/ })
+  t.strictSame(lacking(), [1, 0, 0])
+  t.equal(consumed(), 1)
 })
 
 // Found by seed 50 of the rehearsal, in controller mode.

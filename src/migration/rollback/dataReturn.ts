@@ -5,8 +5,7 @@ import {
   isSystemTopic,
   RequestCode,
   type RollbackReport,
-  SYSTEM_GROUP_PREFIX,
-  SystemTopic
+  SYSTEM_GROUP_PREFIX
 } from '../../protocol/index.ts'
 import type { ConsumerOffset } from '../../store/index.ts'
 import { assertBalanced } from '../balance.ts'
@@ -17,14 +16,13 @@ import type { CutoverRecord } from '../live/state.ts'
 import { namesText } from '../verify/findings.ts'
 import { type Snapshot, storeSnapshot } from '../verify/side.ts'
 import type { StepProgress } from '../verify/verifyCopy.ts'
+import { CLIENT_TOPICS } from './expiredMessages.ts'
 import { PendingMessages } from './pendingMessages.ts'
 import { QueueReturn, type ReturnContext } from './queueReturn.ts'
 import { queueName } from './readBack.ts'
 import { Resender } from './resend.ts'
 import { SettingsReturn } from './settingsReturn.ts'
 
-/** System topics to which clients send. */
-const CLIENT_TOPICS: readonly string[] = [SystemTopic.TRACE, SystemTopic.BENCHMARK]
 /** Pending messages that are due sooner wait for the last round, or both sides deliver them, ms. */
 const DUE_SOON_MS = 5_000
 
@@ -121,7 +119,7 @@ export class DataReturn {
    * Sends the rest, while the group stores nothing. Rejects unless RocketMQ then has everything.
    */
   async finish(): Promise<Omit<RollbackReport, 'timeMs' | 'durationMs'>> {
-    const { store, master, cutover } = this.#context
+    const { store, master } = this.#context
     const [pending, settings] = [this.#pending, this.#settings]
     await this.copyQueues()
     // No queue is read after this, so all that RocketMQ delivers lies beyond the consumers'
@@ -145,8 +143,6 @@ export class DataReturn {
     })
     const cancelled = store.counters.withheld.cancelled - this.#cancelledBefore
     const notes = [
-      store.tables.trim.position > cutover.position &&
-        'The first messages since the cutover have expired, and were not returned',
       this.#recreated.size > 0 &&
         `RocketMQ keeps the messages from before these topics were recreated; the existing groups skip them: ${namesText([...this.#recreated])}`,
       pending.notRecalled.length > 0 &&

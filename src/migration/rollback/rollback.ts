@@ -43,6 +43,7 @@ import {
   unknownGroups
 } from './consumers.ts'
 import { DataReturn } from './dataReturn.ts'
+import { ExpiredMessages } from './expiredMessages.ts'
 import { returnUsers } from './usersReturn.ts'
 
 const MASTER_ID = '0'
@@ -79,13 +80,6 @@ export async function rollBack(
       'a version before 0.3.0 made this cutover, and recorded too little: use exportStore'
     )
   assertReturnable(broker)
-  const assertUnexpired = (): void => {
-    if (store.tables.trim.position > cutover.position && !isForced)
-      throw new Error(
-        `the first messages since the cutover have expired, so RocketMQ would not get them${FORCE_HINT}`
-      )
-  }
-  assertUnexpired()
   term.throwIfEnded()
   const timeMs = Math.round(clock.wallMs())
   const raftTerm = store.raft.status().term
@@ -99,6 +93,15 @@ export async function rollBack(
   const found = await findMaster(masters, cutover)
   const master = { ...found, broker: found.broker.guardedBy(leading) }
   const { address } = master.broker
+  const expired = new ExpiredMessages(store, master.broker, cutover)
+  /** Resolves to the notes for the report. */
+  const checkExpired = async (): Promise<string[]> => {
+    const text = await expired.describe()
+    if (text === null) return []
+    if (!isForced) throw new Error(`the ${text}, so RocketMQ would not get them${FORCE_HINT}`)
+    return [`The ${text}, and were not returned`]
+  }
+  let expiredNotes = await checkExpired()
   const differences = await accessDifferencesOfRollback(broker, master.broker).catch(
     (error: unknown) => [`the clients' access cannot be compared: ${reasonOf(error)}`]
   )
@@ -112,7 +115,7 @@ export async function rollBack(
   let returnedUsers = ''
   const prepare = async (): Promise<void> => {
     assertReturnable(broker)
-    assertUnexpired()
+    expiredNotes = await checkExpired()
     assertConsumersContinue(broker, master, topic => data.hasLowerOffsets(topic))
     const users = JSON.stringify(
       auth.users('').map(user => [user, auth.acl(`User:${user.username}`)])
@@ -158,7 +161,7 @@ export async function rollBack(
   // Last, because RocketMQ 5 turns the retries of a group with locks into dead letters.
   await returnLocks(broker, master.broker)
   const warning = `These groups may pause until their first heartbeat to RocketMQ: ${namesText(unknown)}`
-  const notes = [...sent.notes, ...(unknown.length > 0 ? [warning] : [])]
+  const notes = [...expiredNotes, ...sent.notes, ...(unknown.length > 0 ? [warning] : [])]
   if (differences.length > 0) notes.push(namesText(differences))
   const report = { ...sent, notes, timeMs, durationMs: Math.round(clock.wallMs() - timeMs) }
   await Promise.all([
