@@ -108,10 +108,27 @@ export class JsonMeter {
 
   /** Measures about this many further characters. Returns whether any remain. */
   advance(characters: number): boolean {
+    this.#count(Math.min(this.#text.length, this.#at + characters))
+    const { valuesMax, containersMax, keysMax, membersMax } = this.#limits
+    const hasMore = this.#at < this.#text.length
+    if (this.#depth > JSON_DEPTH_MAX) throw this.#tooMany(JSON_DEPTH_MAX, 'levels')
+    if (this.#containers > containersMax) throw this.#tooMany(containersMax, 'objects and arrays')
+    if (this.#members[this.#depth]! > membersMax)
+      throw this.#tooMany(membersMax, 'keys in one object')
+    if (this.#keys > keysMax) throw this.#tooMany(keysMax, 'keys')
+    // Before the end of the text, the last value may yet prove to be a key.
+    if (this.values > valuesMax + (hasMore ? 1 : 0)) throw this.#tooMany(valuesMax, 'values')
+    return hasMore
+  }
+
+  /**
+   * Counts the tokens before `end`, and stops after the first one that exceeds a limit. Each JSON
+   * header passes through this loop, so it makes no call for a token of a short text.
+   */
+  #count(end: number): void {
     const text = this.#text
     const members = this.#members
     const { valuesMax, containersMax, keysMax, membersMax } = this.#limits
-    const end = Math.min(text.length, this.#at + characters)
     const isLong = text.length > SHORT_LENGTH_MAX
     let at = this.#at
     let quote = this.#quote
@@ -120,14 +137,20 @@ export class JsonMeter {
       if (isLong) at = skipRun(text, at, end, quote, isInWord)
       const unit = text.charCodeAt(at)
       if (quote !== 0) {
-        at += Number(unit === BACKSLASH)
-        quote *= Number(unit !== quote)
+        if (unit === BACKSLASH) at++
+        else if (unit === quote) quote = 0
         continue
       }
       const kind = KINDS[Math.min(unit, 127)]
       if (kind === WORD && isInWord) continue
       isInWord = false
-      if (Math.max(this.values - valuesMax - 1, this.#keys - keysMax) > 0) break
+      const exceedsLimit =
+        this.values > valuesMax + 1 ||
+        this.#keys > keysMax ||
+        this.#containers > containersMax ||
+        this.#depth > JSON_DEPTH_MAX ||
+        members[this.#depth]! > membersMax
+      if (exceedsLimit) break
       switch (kind) {
         case WORD: {
           const last = unit === SLASH ? commentEnd(text, at) : at
@@ -142,39 +165,24 @@ export class JsonMeter {
           break
         case OPEN:
           this.values += 1
-          members[++this.#depth] = 0
-          if (Math.max(++this.#containers - containersMax, this.#depth - JSON_DEPTH_MAX) > 0)
-            throw this.#tooManyContainers()
+          this.#containers += 1
+          this.#depth += 1
+          members[this.#depth] = 0
           break
         case CLOSE:
           // A bracket that closes nothing counts as a value, so that a run of them ends the scan.
-          this.values += Number(this.#depth === 0)
+          this.values += this.#depth === 0 ? 1 : 0
           this.#depth = Math.max(0, this.#depth - 1)
           break
         case COLON:
           this.values -= 1
           this.#keys += 1
-          if (++members[this.#depth]! > membersMax)
-            throw this.#tooMany(membersMax, 'keys in one object')
+          members[this.#depth]! += 1
       }
     }
     this.#at = at
     this.#quote = quote
     this.#isInWord = isInWord
-    return this.#checkTotals()
-  }
-
-  #checkTotals(): boolean {
-    const { valuesMax, keysMax } = this.#limits
-    const hasMore = this.#at < this.#text.length
-    if (this.#keys > keysMax) throw this.#tooMany(keysMax, 'keys')
-    if (this.values > valuesMax + Number(hasMore)) throw this.#tooMany(valuesMax, 'values')
-    return hasMore
-  }
-
-  #tooManyContainers(): ProtocolError {
-    if (this.#depth > JSON_DEPTH_MAX) return this.#tooMany(JSON_DEPTH_MAX, 'levels')
-    return this.#tooMany(this.#limits.containersMax, 'objects and arrays')
   }
 
   #tooMany(limit: number, what: string): ProtocolError {

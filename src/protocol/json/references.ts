@@ -48,17 +48,13 @@ function valuesOf(value: JsonObject | ObjectKeyed): JsonValue[] {
   return Object.keys(value).map(key => value[key]!)
 }
 
-function cached<Input extends Key, Key, T>(
-  results: Map<Key, T>,
-  key: Input,
-  compute: (key: Input) => T
-): T {
-  let result = results.get(key)
-  if (result === undefined) {
-    result = compute(key)
-    results.set(key, result)
+/** Returns a function that computes the result for each argument only once. */
+function memoized<Key, T>(compute: (key: Key) => T): (key: Key) => T {
+  const results = new Map<Key, T>()
+  return key => {
+    if (!results.has(key)) results.set(key, compute(key))
+    return results.get(key)!
   }
-  return result
 }
 
 function spend(budget: { left: number }, steps: number): void {
@@ -74,9 +70,9 @@ class Resolver {
   readonly #root: JsonValue
   readonly #budget = { left: VALUES_MAX }
   /** Many references may lead through the same further reference, or the same map. */
-  readonly #segments = new Map<string, string[]>()
-  readonly #keyTexts = new Map<JsonValue, string>()
-  readonly #paths = new Map<JsonValue, string | null>()
+  readonly #segmentsOf = memoized(segmentsOf)
+  readonly #textOfKey = memoized(textOfKey)
+  readonly #referencePath = memoized(referencePath)
 
   constructor(root: JsonValue) {
     this.#root = root
@@ -111,17 +107,15 @@ class Resolver {
     if (path === '..') return parents.at(-2) ?? null
     if (path === '@') return parents.at(-1) ?? null
     let value: JsonValue = this.#root
-    for (const segment of cached(this.#segments, path, segmentsOf)) {
+    for (const segment of this.#segmentsOf(path)) {
       spend(this.#budget, value instanceof ObjectKeyed ? value.entries.length : 1)
       if (typeof value !== 'object' || value === null) return null
       if (Array.isArray(value)) value = value[Number(segment)] ?? null
       else if (value instanceof ObjectKeyed)
-        value =
-          value.entries.find(([key]) => cached(this.#keyTexts, key, textOfKey) === segment)?.[1] ??
-          null
+        value = value.entries.find(([key]) => this.#textOfKey(key) === segment)?.[1] ?? null
       else value = value[segment] ?? null
     }
-    const next = cached(this.#paths, value, referencePath)
+    const next = this.#referencePath(value)
     if (next === null) return value
     return hops === HOPS_MAX ? null : this.#follow(next, parents, hops + 1)
   }
