@@ -1,5 +1,7 @@
 // tier: thorough (a cluster for each case); needs: own-process
 /** How leases end, and what that does to a group's offset, on simulated time. */
+import { Inspection } from '../../../src/broker/admin/lag/index.ts'
+import { Yielder } from '../../../src/broker/core/largeResponses.ts'
 import { DeadLetter, RetryLater } from '../../../src/client/index.ts'
 import { compareText } from '../../store/helpers.ts'
 import { CLUSTER } from './cluster.ts'
@@ -45,6 +47,19 @@ async function copiesOf({ cluster }: Environment): Promise<number> {
 scripted('the lag of a group has its running and waiting jobs', async environment => {
   await interrupted(environment)
   expect(await lagOf(environment), '3')
+})
+
+scripted('the jobs that a closed worker has released are not in flight', async environment => {
+  const { worker } = await interrupted(environment)
+  const broker = await environment.cluster.leader()
+  const measured = async (): Promise<number[]> => {
+    const inspection = new Inspection(broker, new Yielder(broker.platform.clock))
+    const { messages, inFlight } = await broker.lags.measure('Jobs', 'jobs', inspection)
+    return [messages, inFlight]
+  }
+  expect(await measured(), '3,2')
+  await worker.close()
+  expect(await measured(), '3,0')
 })
 
 for (const [how, attempt] of [

@@ -8,7 +8,11 @@
 
 import { Mutex } from '../../../platform/index.ts'
 import { dlqTopic, isGroupTopic, RETRY_PREFIX, retryTopic } from '../../../protocol/index.ts'
-import { oldestOpenOffset, openRanges } from '../../features/consuming/consumption/index.ts'
+import {
+  oldestOpenOffset,
+  openRanges,
+  returnedOffsets
+} from '../../features/consuming/consumption/index.ts'
 import type { DeliveryContext } from '../../features/consuming/delivery/context.ts'
 import {
   addAges,
@@ -179,16 +183,17 @@ export class LagMeter {
       return left
     }
     const [fetched, waiting] = [await leftIn(from, delivered), await leftIn(delivered, end)]
-    let inFlight = fetched.count + popped
+    let open = fetched.count + popped
+    let returned = popped > 0 ? returnedOffsets(tables, { ...queue, group }) : []
     // A filter has selected what is in flight, but a retry may be of another topic.
-    if (exclusion !== null && topic === retryTopic(group))
+    if (exclusion !== null && topic === retryTopic(group)) {
       for (const [from, end] of openRanges(tables, { ...queue, group }))
-        inFlight -= (await this.#excluded.count({ ...queue, from, end }, exclusion, inspection))
-          .count
-    inFlight = Math.max(0, inFlight)
+        open -= (await this.#excluded.count({ ...queue, from, end }, exclusion, inspection)).count
+      returned = returned.filter(offset => !this.#excluded.has(queue, offset, exclusion))
+    }
     return {
-      messages: inFlight + Math.max(0, waiting.count),
-      inFlight,
+      messages: Math.max(0, open) + Math.max(0, waiting.count),
+      inFlight: Math.max(0, open - returned.length),
       unread: fetched.unread + waiting.unread,
       oldest: fetched.count > 0 ? fetched.first : waiting.first,
       delivered: waiting.count > 0 ? waiting.first : end

@@ -8,6 +8,7 @@ export {
   openCount,
   openRanges,
   recordRedelivery,
+  returnedOffsets,
   unfinishedOffset
 } from './offsets.ts'
 export {

@@ -45,7 +45,12 @@ export function openRanges(
   return tables.pops.ranges(queue)
 }
 
-/** Returns the offset of the oldest of those messages; infinite if there is none. */
+/** Returns the offsets of those messages that workers have returned, so that nobody has them. */
+export function returnedOffsets(tables: StoreTables, queue: PopQueueRef): number[] {
+  return [...tables.pops.returned(queue).keys()]
+}
+
+/** Returns the offset of the oldest open message; infinite if there is none. */
 export function oldestOpenOffset(tables: StoreTables, queue: PopQueueRef): number {
   return tables.pops.oldestOffset(queue)
 }
