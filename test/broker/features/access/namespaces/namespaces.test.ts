@@ -149,6 +149,19 @@ t.test('tools claim nothing, and a later producer without a namespace is rejecte
   t.equal((await test.pull('Orders', 0, 0)).code, ILLEGAL_OPERATION)
 })
 
+t.test("the producers inside RocketMQ's clients and mqadmin need no namespace", async t => {
+  const { cluster, prod } = await start(t)
+  await prod.pull('Orders', 0, 0)
+  const java = javaClient(t, cluster.leader().address)
+  for (const [topic, producerGroup] of [
+    ['%RETRY%G', 'CLIENT_INNER_PRODUCER'],
+    ['Orders', '_INNER_TRACE_PRODUCER'],
+    ['Orders', '1798761600000']
+  ] as const)
+    t.equal((await java.send(topic, 'x', { producerGroup })).code, SUCCESS, producerGroup)
+  t.strictSame(claimsAt(cluster.leader()).unnamed.all(), [])
+})
+
 t.test('pipelined first sends keep their order, and create their topic', async t => {
   const { prod, test } = await start(t)
   const bodies = Array.from({ length: 32 }, (_, i) => String(i))
