@@ -2,7 +2,6 @@ import { groupNeed, mayUseMessage, topicNeed } from '../../../../access/index.ts
 import {
   type CancelList,
   GET,
-  isOrderedByKey,
   missing,
   offsetIdOf,
   type RemotingCommand,
@@ -393,7 +392,7 @@ export class CancelService implements Feature<DeliveryContext> {
       copy.group === group &&
       (copyId === undefined || offsetIdOf(copy.stored) === copyId)
     // Operators retry a key with another request, which also resets its delivery count.
-    const isByKey = isOrderedByKey(this.#broker.topics.find(topic)?.attributes)
+    const isByKey = this.#broker.modes.forGroup(topic, group).keyOrder !== undefined
     let ended: number
     if (action === 'SKIP') {
       await this.#moveReturned(topic, [selection], each => each.group === group)

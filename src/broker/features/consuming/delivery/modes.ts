@@ -17,6 +17,9 @@ interface Pulls extends GroupProgress {
 /** What tracks the groups of each recorded mode. */
 type ModesByName = Record<Exclude<Mode, 'pull' | 'mixed'>, DeliveryMode> & { readonly pull: Pulls }
 
+/** The modes with state of their own come first, because they also accept ordered pops. */
+const CLAIM_ORDER = ['lite', 'keyed', 'ordered', 'pop', 'workers'] as const
+
 type Needs = Pick<MetadataContext, 'store' | 'config' | 'consumers'>
 
 /** Chooses the delivery mode for a pop, a handle or a group. */
@@ -27,7 +30,7 @@ export class DeliveryModes {
   readonly #byName: ModesByName
 
   constructor(broker: Needs, byName: ModesByName) {
-    this.all = [byName.lite, byName.keyed, byName.ordered, byName.pop, byName.workers]
+    this.all = CLAIM_ORDER.map(name => byName[name])
     this.#broker = broker
     this.#byName = byName
   }
