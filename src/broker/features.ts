@@ -38,6 +38,7 @@ import { DeliveryModes, GroupFilters, PopService } from './features/consuming/de
 import { PullMode } from './features/consuming/delivery/pullMode.ts'
 import { FailedMessages } from './features/consuming/failed/index.ts'
 import { FollowerReads } from './features/consuming/followerReads/followerReads.ts'
+import { FormerLeases } from './features/consuming/formerLeases/formerLeases.ts'
 import { gatewayHandlers } from './features/consuming/gateways/index.ts'
 import { KeyedMode } from './features/consuming/keyed/index.ts'
 import { LiteService } from './features/consuming/lite/index.ts'
@@ -191,6 +192,7 @@ export function createFeatures(broker: Whole, fail: (reason: string) => void): F
     requests(skippedMessageHandlers()),
     sqlFilters(broker.filters),
     staticTopics(broker, sends.validator),
+    { lead: term => void term.hold(new FormerLeases(broker)) },
     pops,
     concurrent,
     workers,

@@ -58,7 +58,8 @@ export type { LeaseHolder, PopCheckpoint } from './features/pop/pop.ts'
 export {
   failedMessageOf,
   type LightPopBatches,
-  orderUnblockAtMs
+  orderUnblockAtMs,
+  type PopOrder
 } from './features/pop/popOrders.ts'
 export {
   type JobDestination,

@@ -66,7 +66,7 @@ t.test('a message stays hidden while its consumer works, longer each time', asyn
   t.ok(changes[0]!.atMs >= 50_000 && changes[0]!.atMs < MINUTE_MS, 'in its last ten seconds')
   t.equal(
     await renewals.pauseRenewal('c', R),
-    `${renewed(5, 30)} 77`,
+    receiptText(renewed(5, 30), 77, 1),
     'the client still names it as it got it'
   )
   renewals.endPause('c', R, true)
@@ -94,15 +94,16 @@ t.test('an acknowledgement waits for a renewal under way, and stops the next', a
   t.equal(changes.length, 1)
   const settling = renewals.pauseRenewal('c', R)
   respond()
-  t.equal(await settling, `${renewed(1, 1)} 77`)
+  t.equal(await settling, receiptText(renewed(1, 1), 77, 1))
   await pass(MINUTE_MS)
   t.equal(changes.length, 1, 'not while it is spoken of')
   renewals.endPause('c', R, false)
+  broker.isGone = true
   await pass(5_000)
   t.equal(renewals.count, 0, 'its time is over: somebody else has it')
 })
 
-t.test('a failed renewal is tried again until the time of the message is over', async t => {
+t.test('a failed renewal is tried again until a broker responds, however late', async t => {
   const { renewals, changes, broker, pass } = start()
   renewals.add('c', owner, R)
   broker.isDown = true
@@ -112,7 +113,9 @@ t.test('a failed renewal is tried again until the time of the message is over', 
   t.equal(changes.length, 1)
   broker.isDown = true
   await pass(2 * MINUTE_MS)
-  t.equal(renewals.count, 0)
+  broker.isDown = false
+  await pass(5_000)
+  t.same([changes.length, renewals.count], [2, 1])
 })
 
 t.test('a message that was acknowledged at another proxy is forgotten in silence', async t => {
@@ -212,5 +215,5 @@ t.test('a stopping proxy renews and releases nothing, but still resolves receipt
   renewals.release('c')
   await turn()
   t.equal(changes.length, 1)
-  t.equal(await renewals.pauseRenewal('c', R), `${renewed(1, 1)} 77`)
+  t.equal(await renewals.pauseRenewal('c', R), receiptText(renewed(1, 1), 77, 1))
 })

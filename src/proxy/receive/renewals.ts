@@ -3,7 +3,7 @@ import { addToCount, type Logger, type MemoryShare, reasonOf } from '../../platf
 import { decodePopHandle, POP_ORDER_REVIVE_QUEUE } from '../../protocol/index.ts'
 import type { ProxySettings } from '../settings.ts'
 import type { Owner } from './deliveries.ts'
-import { type Receipt, readReceipt, receiptText } from './receipts.ts'
+import { pushedAttemptOf, type Receipt, readReceipt, receiptText } from './receipts.ts'
 
 const MINUTE_MS = 60_000
 /**
@@ -29,6 +29,8 @@ export const LEASE_OPTIONS = {
   checkMs: 5_000,
   renewalsMax: REQUESTS_MAX,
   renewalRetryMs: RENEW_AHEAD_MS,
+  // A lease that expires during an outage of its broker group still holds at the next leader.
+  renewsExpired: true,
   // Clients acknowledge each message with a call of its own, and wait for the response.
   ackDelayMs: 0,
   ackLingerMs: 10,
@@ -135,6 +137,7 @@ export class Renewals {
         const isAlive = this.#options.isAlive(clientId)
         if (!isAlive || nowMs - sinceMs >= settings.renewMaxTimeMillis)
           this.release(clientId, [text])
+        else if (response.isInDoubt && untilMs <= nowMs) this.#drop(clientId, text)
         else if (untilMs - nowMs <= RENEW_AHEAD_MS && !response.isInDoubt)
           return LENGTHS_MS[renewals] ?? LENGTHS_MS.at(-1)!
         return null
@@ -163,7 +166,9 @@ export class Renewals {
     lease.isPaused = true
     await lease.renewing
     if (lease.renewals === 0) return text
-    return receiptText(lease.handle, receipt.commitLogOffset, null, receipt.liteTopic)
+    // The mark of a renewed message leaves it to the broker whether an expired receipt is valid.
+    const attempt = pushedAttemptOf(text)
+    return receiptText(lease.handle, receipt.commitLogOffset, attempt, receipt.liteTopic)
   }
 
   /** Ends `pauseRenewal`: `isDone` unless the client has to try again. */

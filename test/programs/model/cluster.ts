@@ -173,7 +173,7 @@ export class ModelCluster implements Host {
    * Stops or kills the first group's leader; `recreate` also empties its store, unless it is the only
    * member. Resolves when it is back and the group has a leader.
    */
-  async restartLeader(how: Restart): Promise<void> {
+  async restartLeader(how: Restart, downMs = DOWN_MS): Promise<void> {
     const [machine, broker] = await this.#elected()
     const isWiped = how === 'recreate' && this.#members.length > 1
     const end = this.availability.begin(this.#members.length > 1 ? 'failover' : 'outage', 'b')
@@ -186,7 +186,7 @@ export class ModelCluster implements Host {
       machine.disk.wipe()
       machine.state.wipe()
     }
-    await this.scheduler.delay(DOWN_MS)
+    await this.scheduler.delay(downMs)
     await this.#startBroker(machine)
     await this.#elected()
     end()

@@ -35,6 +35,7 @@ import { POLL_CHECK_MS, type PopRequest } from '../delivery/popRequest.ts'
 import { remainingRetryTopic } from '../delivery/remainingRetries.ts'
 import { emptyResponse, orderedHead } from '../delivery/responses.ts'
 import { earlierFailures, FailedMessages } from '../failed/index.ts'
+import { FormerLeases } from '../formerLeases/formerLeases.ts'
 import { blockerOf } from './changeover.ts'
 import { KeyDispatcher } from './dispatcher.ts'
 import { KEYED_LIMITS, type KeyedHost, limitsWithin } from './host.ts'
@@ -366,6 +367,7 @@ export class KeyDispatcherPool {
         this.#term.find(ConsumptionRecords)?.recordStart({ group, topic, queueId, offset })
         return offset
       },
+      leaseEndMs: (popTime, dueMs) => this.#term.find(FormerLeases)?.endOf(popTime, dueMs) ?? dueMs,
       isChangingOver: () => {
         const blocker = blockerOf(this.#broker, topic, group)
         if (blocker === null) return false

@@ -7,7 +7,7 @@ import {
   type KeyedChange,
   type StoreTables
 } from '../../../../store/index.ts'
-import type { RegistryLimits } from './keyRegistry.ts'
+import type { LeaseEnd, RegistryLimits } from './keyRegistry.ts'
 import type { TopicLog } from './topicLog.ts'
 
 export interface KeyedLimits extends RegistryLimits {
@@ -61,6 +61,8 @@ export interface KeyedHost {
   firstOffset(queueId: number, fromMax: boolean): Promise<number>
   /** Returns whether the group must first finish deliveries of another mode. */
   isChangingOver(): boolean
+  /** Returns the log time at which a stored delivery ends, as `FormerLeases.endOf` does. */
+  readonly leaseEndMs?: LeaseEnd
   /** Returns whether the group may have records of more keys. */
   admitsKeys(): boolean
   /** Resolves to whether the change had an effect. Rejects like `LeaderTerm.execute`. */

@@ -52,7 +52,13 @@ export class KeyReader {
     // The table may change during the reads below. The serial number then invalidates the first
     // change.
     const serial = progress?.serial ?? 0
-    const registry = await KeyRegistry.open(progress, host.limits, host.timeMs(), host.clock)
+    const registry = await KeyRegistry.open(
+      progress,
+      host.limits,
+      host.timeMs(),
+      host.clock,
+      host.leaseEndMs
+    )
     const offsets: Offsets = new Map()
     for (const [queueId, offset] of committed) {
       const isNew = offset < 0 && serial === 0

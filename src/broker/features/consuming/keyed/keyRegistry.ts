@@ -47,6 +47,9 @@ export interface Delivered {
 export type MessageRef = Pick<KeyMessage, 'position' | 'queueId' | 'offset'>
 
 /** The lease of a delivery. */
+/** Returns the log time at which a delivery ends, from its pop time and its stored end. */
+export type LeaseEnd = (popTime: number, visibleMs: number) => number
+
 export type Lease = Pick<KeyOut, 'popTime' | 'visibleMs' | 'attempt' | 'gateway'>
 
 /**
@@ -90,14 +93,15 @@ export class KeyRegistry {
     progress: KeyedProgress | undefined,
     limits: RegistryLimits,
     nowMs: number,
-    clock: Pick<Clock, 'atTickEnd'>
+    clock: Pick<Clock, 'atTickEnd'>,
+    leaseEndMs?: LeaseEnd
   ): Promise<KeyRegistry> {
-    const registry = new KeyRegistry(progress, limits, nowMs, STEP_KEYS)
+    const registry = new KeyRegistry(progress, limits, nowMs, STEP_KEYS, leaseEndMs)
     const serial = progress?.serial
     for (let id = STEP_KEYS; progress !== undefined && id < progress.keys.endId; id += STEP_KEYS) {
       await endOfTick(clock)
       if (progress.serial !== serial) throw new Error('the keys have changed: try again')
-      registry.#restore(progress, id, id + STEP_KEYS)
+      registry.#restore(progress, id, id + STEP_KEYS, leaseEndMs)
     }
     return registry
   }
@@ -107,19 +111,23 @@ export class KeyRegistry {
     progress: KeyedProgress | undefined,
     limits: RegistryLimits,
     nowMs: number,
-    endId = Infinity
+    endId = Infinity,
+    leaseEndMs?: LeaseEnd
   ) {
     this.#limits = limits
     this.nowMs = nowMs
     this.cursor = progress?.cursor ?? 0
     if (progress === undefined) return
     this.stored = progress.keys.size
-    this.#restore(progress, 0, endId)
+    this.#restore(progress, 0, endId, leaseEndMs)
   }
 
-  #restore(progress: KeyedProgress, firstId: number, endId: number): void {
+  #restore(progress: KeyedProgress, firstId: number, endId: number, leaseEndMs?: LeaseEnd): void {
     for (const [name, state] of progress.keys.entries(firstId, endId)) {
       const key = Key.of(name, state)
+      const { out } = key
+      if (leaseEndMs !== undefined && out?.state === 'given' && out.given > 0)
+        key.out = { ...out, visibleMs: leaseEndMs(out.popTime, out.visibleMs) }
       if (this.#keys.size < this.#limits.cached) this.#insert(key)
       else this.#evictedOf(progress).add(key, this.nowMs)
     }

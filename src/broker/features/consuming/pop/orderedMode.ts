@@ -27,6 +27,7 @@ import type {
 import type { PopPolls } from '../delivery/polls.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import { changedResponse, notInFlightResponse } from '../delivery/responses.ts'
+import { FormerLeases } from '../formerLeases/formerLeases.ts'
 import { OrderedReader } from './orderedReader.ts'
 import { PopMode } from './popMode.ts'
 
@@ -148,6 +149,7 @@ export class OrderedMode extends PopMode implements DeliveryMode {
       ...this.suspension(requested)
     }
     await term.execute({ type: 'popOrderChange', change }, change)
+    term.find(FormerLeases)?.batchChanged(queue)
     // The queue may be free earlier than waiting pops know.
     this.freed(queue)
     return changedResponse(handle, popTime, store.storeClock.wallMs() + invisibleMs)

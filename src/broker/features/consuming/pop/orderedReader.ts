@@ -3,6 +3,7 @@ import { orderUnblockAtMs, type PopQueueRef, type TopicSettings } from '../../..
 import type { FairLimit } from '../../../core/limits/index.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import { nextOffsetOf, retryQueuesOf } from '../delivery/remainingRetries.ts'
+import { expiredBatchEndMs } from '../formerLeases/formerLeases.ts'
 import { PopReader, type ReaderParts, type TopicReader } from './popReader.ts'
 import { PopResult } from './popResult.ts'
 import { queueOrderOf } from './queueOrder.ts'
@@ -36,8 +37,11 @@ export abstract class BlockingReader extends PopReader {
     const order = this.broker.store.tables.popOrder(queue)
     if (order === undefined) return false
     if (order.attemptId !== null && order.attemptId === pop.attemptId) return false
-    const unblockAtMs = orderUnblockAtMs(order)
-    if (unblockAtMs <= this.broker.store.raft.timeMs()) return false
+    const nowMs = this.broker.store.raft.timeMs()
+    let unblockAtMs = orderUnblockAtMs(order)
+    if (unblockAtMs > 0 && unblockAtMs <= nowMs)
+      unblockAtMs = expiredBatchEndMs(this.broker, queue, order)
+    if (unblockAtMs <= nowMs) return false
     taken.unblockAtMs = Math.min(taken.unblockAtMs, unblockAtMs)
     return true
   }

@@ -22,7 +22,7 @@ import { takeCommand } from './takeCommand.ts'
 
 type Needs = Pick<
   ConsumeContext,
-  'platform' | 'config' | 'store' | 'consumers' | 'topics' | 'groups' | 'resets' | 'gate'
+  'platform' | 'config' | 'store' | 'consumers' | 'topics' | 'groups' | 'resets' | 'gate' | 'term'
 >
 
 /** Offsets that a pop may span in a compacted queue. A batch acknowledgement has a bit each. */

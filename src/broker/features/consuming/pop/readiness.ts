@@ -9,6 +9,7 @@ import type { DeliveryContext } from '../delivery/context.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import { hasOtherFilters, RECHECK_MS } from '../delivery/recipients.ts'
 import { nextOffsetOf, retryQueuesOf } from '../delivery/remainingRetries.ts'
+import { expiredBatchEndMs } from '../formerLeases/formerLeases.ts'
 import { ReaderParts } from './popReader.ts'
 
 /**
@@ -34,7 +35,7 @@ export function readyMs(
     if (isExcluded?.(queue)) continue
     const together = pop.order ? [queue, ...retryQueuesOf(broker, queue)] : [queue]
     const isStopped = together.some(each => passing?.isStopped(pop, each))
-    const atMs = isStopped ? store.raft.timeMs() + RECHECK_MS : queuesReadyMs(store, pop, together)
+    const atMs = isStopped ? store.raft.timeMs() + RECHECK_MS : queuesReadyMs(broker, pop, together)
     firstMs = Math.min(firstMs, atMs)
     if (firstMs === 0) break
   }
@@ -55,13 +56,21 @@ function* queuesOf(
   }
 }
 
-function queuesReadyMs(store: Store, pop: PopRequest, queues: readonly PopQueueRef[]): number {
+function queuesReadyMs(
+  broker: DeliveryContext,
+  pop: PopRequest,
+  queues: readonly PopQueueRef[]
+): number {
+  const { store } = broker
   for (const queue of pop.order ? queues : []) {
     const order = store.tables.popOrder(queue)
     if (order === undefined || (order.attemptId !== null && order.attemptId === pop.attemptId))
       continue
-    const unblockAtMs = orderUnblockAtMs(order)
-    if (unblockAtMs > store.raft.timeMs()) return unblockAtMs
+    const nowMs = store.raft.timeMs()
+    let unblockAtMs = orderUnblockAtMs(order)
+    if (unblockAtMs > 0 && unblockAtMs <= nowMs)
+      unblockAtMs = expiredBatchEndMs(broker, queue, order)
+    if (unblockAtMs > nowMs) return unblockAtMs
   }
   return queues.some(queue => hasMessage(store, pop, queue)) ? 0 : Number.POSITIVE_INFINITY
 }

@@ -27,6 +27,7 @@ import { leasesFrom } from '../consumption/index.ts'
 import type { DeliveryContext } from '../delivery/context.ts'
 import { fitsFailure } from '../delivery/retryMessage.ts'
 import { earlierFailures, type FailedCopy, FailedMessages } from '../failed/index.ts'
+import { FormerLeases } from '../formerLeases/formerLeases.ts'
 import { type InFlight, positionOf } from './inFlight.ts'
 import type { WaitingJobs } from './waitingJobs.ts'
 import { isLeased, isReturned, type Workers } from './workers.ts'
@@ -155,7 +156,7 @@ export class Revival {
     for (let messages = 0; messages < MESSAGES_MAX && queue.nextDueMs <= nowMs; ) {
       const checkpoint = queue.take()!
       if (checkpoint.remaining === 0) continue
-      const remainingMs = this.#workers.remainingMs(checkpoint)
+      const remainingMs = this.#workers.remainingMs(checkpoint) || this.#graceMs(checkpoint, nowMs)
       if (remainingMs > 0) queue.add(nowMs + Math.ceil(remainingMs), checkpoint)
       else if (checkpoint.destination === 'queue' && !this.#suspects.has(checkpoint))
         this.#wait(checkpoint)
@@ -167,6 +168,15 @@ export class Revival {
     if (taken.size === 0) return queue.nextDueMs
     await this.#revive([...taken], true)
     return AT_ONCE
+  }
+
+  /** Returns how much longer a due batch of a POP consumer waits for a renewal, ms. */
+  #graceMs(checkpoint: PopCheckpoint, nowMs: number): number {
+    const { holder, popTime, dueMs } = checkpoint
+    // `Workers` decides for jobs, and nobody renews the others.
+    if (holder !== undefined || isReturned(checkpoint) || this.#released.has(checkpoint)) return 0
+    const endMs = this.#term.find(FormerLeases)?.endOf(popTime, dueMs) ?? dueMs
+    return endMs > dueMs ? endMs - nowMs : 0
   }
 
   #wait(checkpoint: PopCheckpoint): void {
