@@ -93,10 +93,11 @@ for (const kind of Object.keys(KINDS) as Kind[]) {
     expect(await receive(70_000), 'null')
   })
 
-  scripted(`${kind}: a job that nobody renews returns soon after an outage`, async environment => {
+  scripted(`${kind}: a job that nobody renews returns 10 s after an outage`, async environment => {
     const { receive } = await prepare(environment, kind)
     await outage(environment)
-    expect((await receive(12_000)) !== null, 'true')
+    expect(await receive(6_000), 'null')
+    expect((await receive(6_000)) !== null, 'true')
   })
 }
 
