@@ -253,6 +253,7 @@ export class OpenedStore implements StateMachine {
         verifier: this.#tiered?.verifier ?? null,
         trimmer: this.#trimmer,
         moved: mover,
+        sizes: this.sizes,
         pinned: events.pinned.emit
       },
       parts.retention
@@ -312,6 +313,7 @@ export class OpenedStore implements StateMachine {
   apply(entries: Parameters<StateMachine['apply']>[0]): void {
     this.#machine.apply(entries)
     if (this.tables.diskValues.isUrgent) this.#checkpoints.runNow()
+    if (this.#machine.appliedPosition >= this.retention.checkPosition) this.retention.check()
     if (this.#haveValuesChanged) this.featureLevel.throwIfUnsupported()
     this.#haveValuesChanged = false
   }
@@ -324,6 +326,7 @@ export class OpenedStore implements StateMachine {
     if (status.ready) beginDueEpoch({ ...this.#parts, queues, appender, storeClock })
     if (wasReady && !status.ready) this.offsets.clear('notLeader')
     if (status.ready) this.#trimmer.check()
+    if (status.ready && !wasReady) this.retention.check()
     this.#parts.events.roles.emit(status)
   }
 

@@ -171,7 +171,14 @@ export class WritableStore {
   get retention(): Readonly<
     Pick<
       Retention,
-      'backlogs' | 'isPinned' | 'absenceMs' | 'isProtected' | 'mayRejectSends' | 'undeletable'
+      | 'backlogs'
+      | 'isPinned'
+      | 'absenceMs'
+      | 'isProtected'
+      | 'canMove'
+      | 'mayRejectSends'
+      | 'undeletable'
+      | 'topics'
     >
   > {
     return this.#current.retention

@@ -52,7 +52,8 @@ class Member {
       spaceSeen: (_space: unknown, trimTo: number) => (this.reportedTrimTo = trimTo)
     })
     const { clock, logger, tables } = this
-    const host = { clock, logger, tables, disk, node, directory: '/store' }
+    const idle = { moved: { fileBytes: 0, keptBytes: 0 }, trimmer: { isPending: false } }
+    const host = { clock, logger, tables, disk, node, directory: '/store', ...idle }
     this.usage = new DiskUsage(host as unknown as DiskUsageHost, this.settings)
   }
 

@@ -85,6 +85,9 @@ function leader(more: Partial<Facts>) {
     },
     losses: { execute },
     trimmer: { check() {} },
+    segmentBytes: 100,
+    appliedPosition: () => facts.segments * 100,
+    moved: { fileBytes: 0, keptBytes: 0, sharedBytes: () => 0, emptySegments: () => [] },
     pinned: (position: number) => events.push(`pinned ${position}`)
   }
   const settings = {

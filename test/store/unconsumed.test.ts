@@ -4,11 +4,11 @@ import t from 'tap'
 import { newGroup } from '../../src/broker/metadata/groups/unusedGroups.ts'
 import { newTopic } from '../../src/broker/metadata/topics/index.ts'
 import { popRetryTopics } from '../../src/protocol/index.ts'
+import { oldestByReader, readersDebts } from '../../src/store/retention/debts.ts'
 import {
   type CountingHost,
   lossesOfTopic,
-  lossesOfTrim,
-  owedBacklogs
+  lossesOfTrim
 } from '../../src/store/retention/unconsumed.ts'
 import { ALL_ACTIVE } from '../../src/store/state/activity.ts'
 import { createTables } from '../../src/store/tables/tables.ts'
@@ -30,7 +30,7 @@ function hostWith(groups: Record<string, number>): CountingHost {
   const readable = {
     topics: () => ['T', 'Unread', 'SCHEDULE_TOPIC_XXXX'],
     queueIds: () => [0],
-    find: () => queue,
+    find: (topic: string) => ({ ...queue, topic, queueId: 0 }),
     minOffset: () => 0,
     maxOffset: () => MESSAGES,
     count: (_topic: string, _queueId: number, from: number, to: number) => Math.max(0, to - from)
@@ -45,8 +45,9 @@ function hostWith(groups: Record<string, number>): CountingHost {
 /** Resolves to the topic, group and position of each backlog. */
 async function backlogsOf(host: CountingHost) {
   const settings = { cleanFileForcibly: null, protectsAllGroups: true }
-  const owed = await owedBacklogs(host, settings, { from: 0, before: MESSAGES, byWallClock: false })
-  return owed.map(({ topic, group, position }) => [topic, group, position])
+  const query = { from: 0, before: MESSAGES, byWallClock: false }
+  const { all } = await readersDebts(host, settings, query)
+  return oldestByReader(all).map(({ topic, group, position }) => [topic, group, position])
 }
 
 /** Returns the loss of those messages in [from, to) that a group has not consumed. */

@@ -1,5 +1,5 @@
 /**
- * The bytes of each topic in the local log. They are summed from the consume queues on demand, so
+ * The bytes of each topic on the local disk. They are summed from the consume queues on demand, so
  * sends pay nothing for them, and nothing is stored. Each unit is read once, except in the chunk
  * that a trim cuts.
  */
@@ -21,14 +21,19 @@ export interface QueueSizesHost {
   readonly clock: Clock
   readonly queues: QueueTable
   readonly files: QueueFiles
-  readonly tables: { readonly trim: { readonly position: number } }
+  readonly tables: {
+    readonly trim: { readonly position: number }
+    readonly tiered: { readonly isOn: boolean }
+    firstKept(topic: string, queueId: number): number
+  }
   readonly lookups: { offsetAt(queue: ConsumeQueue, position: number): Promise<number> }
 }
 
 /** The sizes of the units [first, end). */
 class Sums {
-  /** The start of the log for which `first` was searched. */
+  /** The start, and the queue's min offset, for which `first` was searched. */
   position = 0
+  minOffset = 0
   first = 0
   end = 0
   /** Bytes by chunk, from that of `first` on. */
@@ -68,7 +73,7 @@ export class QueueSizes {
 
   /** Returns null if the topic has messages, and none is measured yet. */
   of(topic: string): TopicSize | null {
-    const { queues, tables } = this.#host
+    const { queues } = this.#host
     let [bytes, measured, units, isTrimmed] = [0, 0, 0, false]
     for (const queueId of queues.queueIds(topic)) {
       const queue = queues.find(topic, queueId)!
@@ -77,7 +82,7 @@ export class QueueSizes {
       if (sums === undefined) continue
       for (const chunk of sums.chunks) bytes += chunk
       measured += sums.end - sums.first
-      isTrimmed ||= sums.position !== tables.trim.position
+      isTrimmed ||= sums.position !== this.#startOf(queue)
     }
     if (measured === 0) return units === 0 ? { bytes: 0, messages: 0, isEstimate: false } : null
     const factor = units / measured
@@ -88,9 +93,40 @@ export class QueueSizes {
     }
   }
 
+  /**
+   * Estimates the bytes of the units [from, to) by the mean size in each chunk. Returns null if none
+   * of the queue's units is measured.
+   */
+  between(
+    { topic, queueId }: Pick<ConsumeQueue, 'topic' | 'queueId'>,
+    from: number,
+    to: number
+  ): number | null {
+    const queue = this.#host.queues.find(topic, queueId)
+    const sums = queue && this.#sums.get(queue)
+    if (sums === undefined || sums.end <= sums.first) return null
+    let [bytes, covered, total] = [0, 0, 0]
+    for (const [at, chunkBytes] of sums.chunks.entries()) {
+      const first = Math.max(sums.first, (chunkOf(sums.first) + at) * CHUNK_UNITS)
+      const end = Math.min(sums.end, chunkEnd(first))
+      const units = Math.min(to, end) - Math.max(from, first)
+      total += chunkBytes
+      if (units <= 0) continue
+      bytes += (chunkBytes * units) / (end - first)
+      covered += units
+    }
+    return bytes + ((to - from - covered) * total) / (sums.end - sums.first)
+  }
+
+  /** Returns the position from which a queue's messages are on the disk. */
+  #startOf({ topic, queueId }: ConsumeQueue): number {
+    const { tables } = this.#host
+    return tables.tiered.isOn ? tables.trim.position : tables.firstKept(topic, queueId)
+  }
+
   /** Measures a chunk of each queue in turn, so that all topics soon have an estimate. */
   async #measureAll(): Promise<undefined> {
-    const { clock, queues, tables } = this.#host
+    const { clock, queues } = this.#host
     let memoryBytes = 0
     const all = [...queues.all()]
     // The first measurement opens a file of each queue, and the longest ones matter most.
@@ -101,8 +137,10 @@ export class QueueSizes {
       for (const [at, queue] of left.entries()) {
         if ((at + 1) % QUEUES_PER_TICK === 0) await endOfTick(clock)
         if (this.#isStopped) return
+        // Older units have been built since.
+        if (queue.minOffset < (this.#sums.get(queue)?.minOffset ?? 0)) this.#sums.delete(queue)
         const sums = getOrInsert(this.#sums, queue, () => new Sums())
-        const isDue = sums.end < queue.maxOffset || sums.position !== tables.trim.position
+        const isDue = sums.end < queue.maxOffset || sums.position !== this.#startOf(queue)
         // A queue that is damaged, or trimmed meanwhile, is left to the next measurement.
         if (isDue && (await this.#measureChunk(queue, sums).catch(() => false))) next.push(queue)
         else memoryBytes += SUMS_BYTES + sums.chunks.length * CHUNK_BYTES
@@ -114,10 +152,11 @@ export class QueueSizes {
 
   /** Resolves to whether the queue has another chunk. */
   async #measureChunk(queue: ConsumeQueue, sums: Sums): Promise<boolean> {
-    const { position } = this.#host.tables.trim
+    const position = this.#startOf(queue)
     if (sums.position !== position || sums.first < queue.minOffset) {
       await this.#moveFirst(queue, sums, await this.#host.lookups.offsetAt(queue, position))
       sums.position = position
+      sums.minOffset = queue.minOffset
     }
     const { maxOffset } = queue
     const end = Math.min(maxOffset, chunkEnd(sums.end))

@@ -10,13 +10,13 @@ import type { Tables } from '../tables/tables.ts'
 
 export interface PolicySettings {
   /**
-   * [cleanFileForciblyEnable] null unless the operator has set it. With false, no unexpired segment
-   * is deleted. With true, only protected groups keep expired ones.
+   * [cleanFileForciblyEnable] null unless the operator has set it. With false, all unexpired messages
+   * are owed. With true, none are: the oldest segments go, as in RocketMQ.
    */
   cleanFileForcibly: boolean | null
   /**
    * [protectUnconsumedMessages] Whether groups are protected unless their attribute says otherwise.
-   * Default false.
+   * A protected group never counts as having left. Default false.
    */
   protectsAllGroups: boolean
   /** Whether the log is the copy of a RocketMQ master, whose queues must not differ. */
@@ -43,14 +43,6 @@ export function protectionOf(
   if (released.includes(topic) || released.includes(poppedTopicOf(topic, group))) return 'released'
   const byDefault = settings.protectsAllGroups && !isOfTool(group)
   return isProtecting(attributes[PROTECTED_ATTRIBUTE], byDefault) ? 'protected' : null
-}
-
-/** Returns whether any group is protected. Visits all groups. */
-export function hasProtectedGroups(tables: Tables, settings: PolicySettings): boolean {
-  if (settings.protectsAllGroups) return true
-  for (const group of tables.groups.keys())
-    if (isProtecting(attributesOf(tables, group)[PROTECTED_ATTRIBUTE])) return true
-  return false
 }
 
 export function attributesOf(tables: Tables, group: string): Record<string, string | undefined> {

@@ -9,6 +9,7 @@ import { bytesText, type DiskSpace, directoryBytes } from '../../platform/index.
 import type { RaftStatus } from '../../raft/index.ts'
 import type { StoreContext } from '../context.ts'
 import { OTHER_FILES, OWN_NAMES } from '../storeOwner.ts'
+import type { MovedUsage } from './mover.ts'
 
 /** Interval at which the store's files are measured while the disk has enough space, ms. */
 const MEASURE_MS = 600_000
@@ -48,15 +49,18 @@ export function fullPercentOf({ diskFullPercent }: DiskUsageSettings, totalBytes
 export type DiskUsageHost = Pick<
   StoreContext,
   'clock' | 'disk' | 'logger' | 'directory' | 'tables' | 'node'
->
+> & {
+  readonly moved: Pick<MovedUsage, 'fileBytes' | 'keptBytes'>
+  readonly trimmer: { readonly isPending: boolean }
+}
 
 /** State of this member's disk, at most a few seconds old. */
 export type DiskUsageView = Readonly<Omit<DiskUsage, 'check'>>
 
 export class DiskUsage {
   /**
-   * Bytes that the log may have before messages are deleted early, on the disks of a majority;
-   * infinite if that is unknown.
+   * Bytes that the log and the moved messages may have before messages are deleted early, on the
+   * disks of a majority; infinite if that is unknown.
    */
   logCapacityBytes = Number.POSITIVE_INFINITY
   /** Free bytes of the disk. */
@@ -69,7 +73,10 @@ export class DiskUsage {
   isFull = false
   /** Bytes of other programs that push the disk beyond `diskForcePercent`; 0 if none do. */
   foreignBytes = 0
-  /** Position at which the log must start to fit on this disk; 0 if it fits. */
+  /**
+   * Position at which the log must start to fit on this disk; 0 if it fits. The moved messages count
+   * as if they directly preceded the log, so a report stays true while the leader frees either.
+   */
   trimTo = 0
   /**
    * A description of both sizes if the disk is smaller than those of a majority; otherwise null.
@@ -137,7 +144,7 @@ export class DiskUsage {
     if (!this.isFull && node.hasDiskSpace) return false
     const percentMax = (this.#fullPercent + 100) / 2
     // The disks of a majority may be smaller than this one.
-    const excessBytes = Math.max(0, this.requiredStart - node.log.startPosition)
+    const excessBytes = Math.max(0, this.requiredStart - this.#startAt(node.log.startPosition))
     const reserveBytes = (this.#majorityDiskBytes * (percentMax - this.#forcePercent)) / 100
     return this.#percent <= percentMax && excessBytes <= Math.max(0, reserveBytes)
   }
@@ -162,6 +169,27 @@ export class DiskUsage {
     // While trimmed segments still occupy space, it is unknown whether more must be deleted.
     const own = node.isFreeing ? 0 : this.trimTo
     return majorityValue(node.status(), own, ({ active, trimTo }) => (active ? trimTo : 0))
+  }
+
+  /** Bytes that the group has yet to decide to free, for the log to fit on a majority. */
+  get neededBytes(): number {
+    const { requiredStart } = this
+    if (requiredStart === 0) return 0
+    const { tables, node } = this.#host
+    // Kept messages of a trim in progress are not counted as moved yet, which requests too little.
+    const start = Math.max(tables.trim.position, node().log.startPosition)
+    return Math.max(0, requiredStart - this.#startAt(start))
+  }
+
+  /** Size of the log and of the moved messages. */
+  get storedBytes(): number {
+    const { startPosition, committedPosition } = this.#host.node().log
+    return committedPosition - startPosition + this.#host.moved.fileBytes
+  }
+
+  /** See `trimTo`. */
+  #startAt(logStart: number): number {
+    return Math.max(0, logStart - this.#host.moved.keptBytes)
   }
 
   get isLowOnSpace(): boolean {
@@ -196,12 +224,13 @@ export class DiskUsage {
     this.#evaluateFull()
     if (thorough && totalBytes > 0) {
       this.#compareSize(totalBytes)
-      const { startPosition, committedPosition } = node().log
+      const { startPosition } = node().log
+      const { storedBytes } = this
       const isTrimComplete = this.#isTrimCompleteAt(startPosition)
       const isAboutToFill = this.#percent > this.#fullPercent - 2 * this.#stepPercent
       this.lacksSpace = isTrimComplete && (isAboutToFill || !node().hasDiskSpace)
       await this.#evaluateLog(space)
-      if (isTrimComplete) this.#measureCapacity(space, committedPosition - startPosition)
+      if (isTrimComplete) this.#measureCapacity(space, storedBytes)
     }
     node().spaceSeen(space, this.trimTo)
   }
@@ -279,7 +308,7 @@ export class DiskUsage {
     const newBytes = otherBytes - this.#baselineBytes
     this.#addedBytes = newBytes
     if (!this.isLowOnSpace) return
-    const logBytes = node().log.committedPosition - startPosition
+    const logBytes = this.storedBytes
     const limitBytes = this.#limitBytes(after.totalBytes, logBytes)
     const missingBytes = Math.ceil(usedBytes - newBytes - limitBytes)
     // The disk would be too full even without the log.
@@ -288,13 +317,13 @@ export class DiskUsage {
     const isNoticeable = newBytes > noiseBytes + Math.abs(after.freeBytes - before.freeBytes)
     this.foreignBytes = cannotFreeEnough ? otherBytes : isNoticeable ? newBytes : 0
     const needsSpace = missingBytes > 0 && !cannotFreeEnough
-    this.trimTo = needsSpace ? startPosition + missingBytes : 0
+    this.trimTo = needsSpace ? this.#startAt(startPosition) + missingBytes : 0
   }
 
   /** Whether no trim is in progress. While its segments occupy space, its effect is unknown. */
   #isTrimCompleteAt(startPosition: number): boolean {
-    const { node, tables } = this.#host
-    return !node().isFreeing && tables.trim.position <= startPosition
+    const { node, tables, trimmer } = this.#host
+    return !node().isFreeing && !trimmer.isPending && tables.trim.position <= startPosition
   }
 
   /**

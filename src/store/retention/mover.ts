@@ -5,11 +5,12 @@
  */
 import { bufferLimit, endOfTick } from '../../platform/index.ts'
 import type { StoreContext } from '../context.ts'
-import { KeptMessages, rangeAt, type SegmentRange } from '../metadata/moved.ts'
+import { KeptMessages, LIGHT_QUEUES, rangeAt, type SegmentRange } from '../metadata/moved.ts'
 import { KeptFilter, keptBytesOf } from '../moved/keptFilter.ts'
 import { MovedDamagedError, type MovedFile, type MovedVisitor } from '../moved/movedFile.ts'
 import { MovedWriter } from '../moved/movedWriter.ts'
 import { scanMessages } from '../repair/logScan.ts'
+import { MARKERS_TOPIC } from '../storedMessageView.ts'
 
 export interface MoverHost extends StoreContext {
   /**
@@ -23,6 +24,8 @@ export interface MoverHost extends StoreContext {
 interface Usage {
   readonly total: number
   readonly kept: number
+  /** The parts of `kept` for the markers, and for the light message queues. */
+  readonly shared: Readonly<Record<string, number>>
 }
 
 /** What the moved messages occupy on this member. */
@@ -34,6 +37,10 @@ export interface MovedUsage {
   /** Bytes that moves, and rewrites, have written since the store was opened. */
   readonly movedBytes: number
   readonly rewrittenBytes: number
+  /** Whether `keptBytes` does not reflect the latest decision yet. */
+  readonly needsReview: boolean
+  /** Returns the part of `keptBytes` that the start of `MARKERS_TOPIC` or `LIGHT_QUEUES` keeps. */
+  sharedBytes(name: string): number
   /** Returns the trimmed segments that are listed, but have no message that is still kept. */
   emptySegments(): SegmentRange[]
 }
@@ -66,6 +73,11 @@ export class Mover implements MovedUsage {
     return this.#host.movedFiles.all.reduce((sum, file) => sum + keptIn(file), 0)
   }
 
+  sharedBytes(name: string): number {
+    const keptIn = (file: MovedFile): number => this.#usage.get(file)?.shared[name] ?? 0
+    return this.#host.movedFiles.all.reduce((sum, file) => sum + keptIn(file), 0)
+  }
+
   emptySegments(): SegmentRange[] {
     const { tables, movedFiles } = this.#host
     return tables.kept.segments.filter(({ first }) => {
@@ -74,7 +86,6 @@ export class Mover implements MovedUsage {
     })
   }
 
-  /** Whether `review` has work. */
   get needsReview(): boolean {
     if (this.#reviewed.version !== this.#host.tables.kept.version) return true
     return this.#decidedFiles(this.#host.tables.trim.position).some(file => !this.#usage.has(file))
@@ -165,7 +176,12 @@ export class Mover implements MovedUsage {
       const { windows, shares } = await file.contents()
       const total = windows.reduce((sum, [, blocksAt, rowsAt]) => sum + rowsAt - blocksAt, 0)
       const keptBytes = keptBytesOf(shares, kept, this.#createdAt)
-      this.#usage.set(file, { total, kept: Math.min(total, keptBytes) })
+      const keptFor = (name: string): [string, number] => {
+        const own = shares.filter(([topic]) => topic === name)
+        return [name, keptBytesOf(own, kept, this.#createdAt)]
+      }
+      const shared = Object.fromEntries([MARKERS_TOPIC, LIGHT_QUEUES].map(keptFor))
+      this.#usage.set(file, { total, kept: Math.min(total, keptBytes), shared })
     }
     if ((await this.#host.movedFiles.use(segment, measure).catch(ifMovedDamaged)) === null)
       this.#usage.set(segment, null)

@@ -1,47 +1,56 @@
 /**
- * Decides when old messages are deleted. Every 10 s the leader checks the age of whole segments,
- * and how full the disks are. Its decision is a command in the log, which every replica executes
- * (trimmer.ts). Each member evaluates its own disk (diskUsage.ts) and reports to the leader.
- * Messages are deleted early only if the log does not fit on a majority of the voters. Each
- * deletion goes through losses.ts, which reports the lost messages to the operator. A group with
- * tiered storage follows the rules of tieredRetention.ts.
- *
- * A segment with messages that an active group has not consumed is deleted only if its space is
- * needed, and never if that group is protected (diskPolicy.ts).
+ * Decides when old messages are deleted. The leader checks the age of whole segments, and how full
+ * the disks are. It then surveys the queues (survey.ts), plans what goes (cleanup.ts), and writes
+ * that to the log (proposal.ts), from which every replica executes it (trimmer.ts). Each member
+ * evaluates its own disk (diskUsage.ts) and reports to the leader. Messages are deleted early only
+ * if they do not fit on a majority of the voters, and owed ones (debts.ts) never are. Each deletion
+ * goes through losses.ts, which reports the lost messages to the operator. A group with tiered
+ * storage follows the rules of tieredRetention.ts.
  */
-import { Mutex, PeriodicTask, partitionPointIn, type Timer } from '../../platform/index.ts'
+import {
+  Mutex,
+  PeriodicTask,
+  partitionPointIn,
+  settlesWithin,
+  type Timer
+} from '../../platform/index.ts'
 import { ifDamaged, NotLeaderError, type RaftStatus, type SegmentInfo } from '../../raft/index.ts'
 import { type FeatureLookups, featuresOf } from '../features.ts'
+import { MOVING_LEVEL } from '../metadata/moved.ts'
 import type { QueueTable } from '../queues/queueTable.ts'
 import type { WholeLog } from '../read/wholeLog.ts'
-import type { Table } from '../state/table.ts'
+import { invariant, type Table } from '../state/table.ts'
 import type { Command } from '../tables/commands.ts'
 import { tablesOf } from '../tables/tableList.ts'
 import type { Tables } from '../tables/tables.ts'
 import type { TrimVerifier } from '../tieredService.ts'
-import { BACKLOG_FRACTION, backlogsText, forecastText, NO_BACKLOGS } from './backlogReport.ts'
 import {
-  hasProtectedGroups,
-  keepsUnfinished,
-  type PolicySettings,
-  protectionOf
-} from './diskPolicy.ts'
+  BACKLOG_FRACTION,
+  type Extent,
+  NO_BACKLOGS,
+  reportOfLog,
+  reportOfTopics
+} from './backlogReport.ts'
+import { planCleanup, strayPops } from './cleanup.ts'
+import { type Debt, oldestByReader, readersDebts } from './debts.ts'
+import { keepsUnfinished, type PolicySettings, protectionOf } from './diskPolicy.ts'
 import { DiskUsage, type DiskUsageHost, type DiskUsageSettings } from './diskUsage.ts'
-import { firstPinned } from './logPins.ts'
-import type { Losses } from './losses.ts'
-import type { MovedUsage } from './mover.ts'
+import { type ProposalHost, Proposals } from './proposal.ts'
+import { Survey, type SurveyHost, type TopicFacts } from './survey.ts'
+import { type LimitsHost, TrimLimits } from './trimLimits.ts'
 import type { Trimmer } from './trimmer.ts'
-import {
-  type CountingHost,
-  lossesOfTrim,
-  type Owed,
-  owedBacklogs,
-  pinnedByPolicy
-} from './unconsumed.ts'
+import { lossesOfTrim } from './unconsumed.ts'
 
 const SPACE_INTERVAL_MS = 1_000
-/** Maximum number of segments deleted in one pass, as in RocketMQ, unless the disk needs more. */
-const SEGMENTS_PER_PASS = 10
+/**
+ * A pass also runs whenever the log has grown by this fraction of the capacity. A fast producer
+ * would otherwise fill a small disk between two of them, before its topic is rejected.
+ */
+const GROWTH_FRACTION = 1 / 128
+/** A survey is followed by a pause this many times as long, unless space is needed. */
+const SURVEY_PAUSE_FACTOR = 10
+/** The first measurement of long queues takes minutes. Their sizes are extrapolated meanwhile. */
+const MEASURE_MS_MAX = 1_000
 /**
  * Expiry by wall-clock time requires that no clock has stepped for this long, because a clock may
  * be wrong for a while.
@@ -51,11 +60,6 @@ const CLOCK_STABLE_MS = 3_600_000
 const TIERED_ABSENCE_MS = 72 * 3_600_000
 const STEP_MS = 1_000
 const EXPIRE_INTERVAL_MS = 60_000
-/**
- * Maximum range that is reported as pinned at once, but at least one segment. The disk must hold
- * the copies in addition to the originals.
- */
-const PINNED_BYTES = 16 * 1024 * 1024
 
 export interface RetentionSettings extends DiskUsageSettings, PolicySettings {
   /** [tieredStoreFileReservedTime] Default: infinite, for no limit. */
@@ -72,19 +76,18 @@ export interface RetentionSettings extends DiskUsageSettings, PolicySettings {
   cleanIntervalMs: number
 }
 
-export interface RetentionHost extends DiskUsageHost, CountingHost {
+export interface RetentionHost
+  extends Omit<DiskUsageHost, 'moved' | 'trimmer'>,
+    SurveyHost,
+    ProposalHost,
+    LimitsHost {
   readonly queues: QueueTable
   readonly lookups: FeatureLookups
-  readonly losses: Losses
   readonly whole: WholeLog
   readonly trimmer: Trimmer
-  readonly moved: MovedUsage
-  /** Whether tiered storage is configured on this member. */
-  readonly hasBucket: boolean
+  readonly segmentBytes: number
   /** null if this member has no bucket. */
   readonly verifier: TrimVerifier | null
-  /** See `Store.onPinned`. */
-  pinned(position: number): void
 }
 
 /** Decides on trims instead of `Retention` while the group uses tiered storage. */
@@ -125,6 +128,11 @@ export class Retention {
    */
   #clockOffset = { ms: 0, sinceMs: 0 }
   #expireDueMs = 0
+  /** Monotonic times from which a survey may run, and must although nothing else requires it. */
+  #surveyMs = { may: 0, must: 0 }
+  readonly #proposals: Proposals
+  /** The log position at which `check` is due. */
+  checkPosition = Number.POSITIVE_INFINITY
   /** Current only on the leader. */
   backlogs = NO_BACKLOGS
   /** Whether the leader's last trim had to wait for a relocation. */
@@ -139,6 +147,7 @@ export class Retention {
     this.#settings = settings
     this.#passes = new PeriodicTask(host.clock, () => this.#tryPass())
     this.diskUsage = new DiskUsage(host, settings)
+    this.#proposals = new Proposals(host)
     const features = featuresOf(host.tables)
     this.tiered = features && new features.TieredRetention(host, settings)
     this.#tables = tablesOf(host.tables.isCoreOnly)
@@ -149,12 +158,15 @@ export class Retention {
 
   async start(): Promise<void> {
     await this.diskUsage.check(false)
+    // The first pass measures the capacity.
+    this.checkPosition = this.#host.appliedPosition() + this.#host.segmentBytes
     this.#timer = this.#host.clock.every(SPACE_INTERVAL_MS, () => this.#tick())
   }
 
   /** Starts no more passes. Resolves when the current one has stopped writing files. */
   async stop(): Promise<void> {
     this.#timer?.cancel()
+    this.#timer = null
     await Promise.allSettled([this.#checking])
   }
 
@@ -171,22 +183,27 @@ export class Retention {
     return protectionOf(this.#host.tables, this.#settings, topic, group) === 'protected'
   }
 
-  /** Whether the operator prefers rejected sends to some deletions. Visits all groups. */
+  /** Whether owed messages are moved out of the log, so that they occupy only their own bytes. */
+  get canMove(): boolean {
+    const { featureLevel, tiered } = this.#host.tables
+    return featureLevel >= MOVING_LEVEL && !tiered.isOn && keepsUnfinished(this.#settings)
+  }
+
+  /** Whether one debt may keep the whole log after it, until all sends are rejected. */
   get mayRejectSends(): boolean {
-    const settings = this.#settings
-    return settings.cleanFileForcibly === false || hasProtectedGroups(this.#host.tables, settings)
+    return !this.canMove && keepsUnfinished(this.#settings)
   }
 
   /**
-   * Resolves to what a full disk may not delete: the log from `position` on, which is infinite
-   * unless `cleanFileForcibly` is false, and the protected backlogs from their segments' starts on.
+   * Resolves to what a full disk may not delete while `mayRejectSends`: the log from `position` on,
+   * which is infinite unless `cleanFileForcibly` is false, and the debts from their segments on.
    */
-  async undeletable(): Promise<{ position: number; backlogs: Owed[] }> {
+  async undeletable(): Promise<{ position: number; backlogs: Debt[] }> {
     const { node, tables } = this.#host
     const { fileReservedMs, cleanFileForcibly } = this.#settings
     const from = this.#firstOnlyLocal
     const query = { from, before: node().log.committedPosition, byWallClock: false }
-    const owed = await owedBacklogs(this.#host, this.#settings, query)
+    const { all } = await readersDebts(this.#host, this.#settings, query)
     const segments = node().segments()
     const startOf = (position: number): number =>
       segments.findLast(({ firstPosition }) => firstPosition <= position)?.firstPosition ?? from
@@ -197,16 +214,45 @@ export class Retention {
         cleanFileForcibly === false
           ? Math.max(from, unexpired?.firstPosition ?? 0)
           : Number.POSITIVE_INFINITY,
-      backlogs: owed
-        .filter(({ isProtected }) => isProtected)
-        .map(backlog => ({ ...backlog, position: startOf(backlog.position) }))
+      backlogs: oldestByReader(all.filter(({ hasLeft }) => !hasLeft)).map(debt => ({
+        ...debt,
+        position: startOf(debt.position)
+      }))
     }
+  }
+
+  /**
+   * Resolves to the parts of each topic that is not compacted or internal. Only the leader knows
+   * all readers. Visits all queues, and rejects if the units of one cannot be read.
+   */
+  async topics(): Promise<readonly TopicFacts[]> {
+    const expiredEnd = await this.#expiredEnd(new TrimLimits(this.#host, true).segments, false)
+    return (await this.#survey(expiredEnd, false)).topics
   }
 
   /** The position from which a trim deletes the last copy of a message. */
   get #firstOnlyLocal(): number {
     const { tiered, trim } = this.#host.tables
     return tiered.isOn ? tiered.storedUntil : trim.position
+  }
+
+  /** Runs a pass soon: the log has reached `checkPosition`, or this member has begun to lead. */
+  check(): void {
+    this.#scheduleCheck()
+    if (this.#isFilling) this.#cleanDueMs = 0
+    this.#host.clock.atTickEnd(() => this.#timer !== null && this.#tick())
+  }
+
+  #scheduleCheck(): void {
+    const { logCapacityBytes } = this.diskUsage
+    const bytes = logCapacityBytes > 0 ? logCapacityBytes : Number.POSITIVE_INFINITY
+    this.checkPosition = this.#host.appliedPosition() + bytes * GROWTH_FRACTION
+  }
+
+  /** Whether the messages occupy so much of the disks that their debts must be watched. */
+  get #isFilling(): boolean {
+    const { storedBytes, logCapacityBytes } = this.diskUsage
+    return logCapacityBytes > 0 && storedBytes > logCapacityBytes * BACKLOG_FRACTION
   }
 
   #tick(): void {
@@ -228,22 +274,55 @@ export class Retention {
     this.#clockOffset = { ms: nextMs, sinceMs: stepped ? clock.monotonicMs() : sinceMs }
   }
 
+  /** The time for which the broker keeps messages that are not owed, ms. */
+  get #reservedMs(): number {
+    const { fileReservedMs, tieredReservedMs } = this.#settings
+    return this.#host.tables.tiered.isOn ? tieredReservedMs : fileReservedMs
+  }
+
   /**
-   * Whether the whole segment is older than fileReservedTime, by log time, which pauses while all
+   * Whether a whole segment is older than `reservedMs`, by log time, which pauses while all
    * machines are off, or by wall-clock time. The latter counts once it has been steady for an hour,
    * or immediately on an operator's request, since space may have to be freed after days of
    * downtime.
    */
-  async #isExpired(segment: SegmentInfo, next: SegmentInfo, manual: boolean): Promise<boolean> {
-    const { node, lookups, tables } = this.#host
-    const { fileReservedMs } = this.#settings
-    // With tiered storage, pinned records are read from the bucket.
-    if (!tables.tiered.isOn && next.firstPosition > firstPinned(tables, node().timeMs()))
-      return false
-    if (segment.lastTimeMs + fileReservedMs < node().timeMs()) return true
+  async #isOlder(
+    reservedMs: number,
+    lastTimeMs: number,
+    storeMs: () => number | Promise<number>,
+    manual: boolean
+  ): Promise<boolean> {
+    const { node } = this.#host
+    if (lastTimeMs + reservedMs < node().timeMs()) return true
     if (!manual && !this.#areClocksStable) return false
-    const storedMs = await lookups.storeTimeFrom(next.firstIndex)
-    return storedMs >= 0 && storedMs + fileReservedMs < node().wallMs()
+    const storedMs = await storeMs()
+    return storedMs >= 0 && storedMs + reservedMs < node().wallMs()
+  }
+
+  /** Resolves to the end of the log's segments that are older than fileReservedTime; 0 if none. */
+  async #expiredInLog(segments: readonly SegmentInfo[], manual: boolean): Promise<number> {
+    const { fileReservedMs } = this.#settings
+    let end = 0
+    for (const [at, { firstIndex, firstPosition }] of segments.slice(1).entries()) {
+      const storeMs = (): Promise<number> => this.#host.lookups.storeTimeFrom(firstIndex)
+      const { lastTimeMs } = segments[at]!
+      if (firstIndex === 0 || !(await this.#isOlder(fileReservedMs, lastTimeMs, storeMs, manual)))
+        break
+      end = firstPosition
+    }
+    return end
+  }
+
+  /** Resolves to the position before which the broker's retention has passed; 0 if none. */
+  async #expiredEnd(segments: readonly SegmentInfo[], manual: boolean): Promise<number> {
+    const { kept, tiered } = this.#host.tables
+    let end = tiered.isOn ? 0 : await this.#expiredInLog(segments, manual)
+    for (const moved of end > 0 ? [] : [...kept.segments]) {
+      if (!(await this.#isOlder(this.#reservedMs, moved.lastTimeMs, () => moved.storeMs, manual)))
+        break
+      end = moved.end
+    }
+    return end
   }
 
   get #areClocksStable(): boolean {
@@ -251,14 +330,17 @@ export class Retention {
   }
 
   async #pass(): Promise<void> {
+    const { clock, trimmer } = this.#host
     this.#checking = this.diskUsage.check(true)
     await this.#checking
-    const nowMs = this.#host.clock.monotonicMs()
-    const isRequested = this.diskUsage.requiredStart > this.#host.node().log.startPosition
-    const urgent = isRequested || this.diskUsage.isLowOnSpace
-    if (nowMs < this.#cleanDueMs && !urgent) return
+    const { neededBytes, isLowOnSpace } = this.diskUsage
+    this.#scheduleCheck()
+    const nowMs = clock.monotonicMs()
+    // A rejected topic is accepted again as soon as its consumers have made space.
+    const isUrgent = neededBytes > 0 || isLowOnSpace || this.backlogs.rejected.size > 0
+    if (nowMs < this.#cleanDueMs && !isUrgent) return
     this.#cleanDueMs = nowMs + this.#settings.cleanIntervalMs
-    this.#host.trimmer.check()
+    trimmer.check()
     await this.#clean(false)
   }
 
@@ -276,7 +358,8 @@ export class Retention {
     return this.#cleanupMutex.run(async () => {
       const { node, tables } = this.#host
       try {
-        const isTrimmed = await this.#deleteSegments(manual)
+        if (!node().ready) this.backlogs = NO_BACKLOGS
+        const isTrimmed = node().ready && (await this.#deleteSegments(manual))
         const isTiered = tables.tiered.isOn && node().ready
         const isExpired = isTiered && (await this.tiered!.expire(manual || this.#areClocksStable))
         if (node().ready) await this.#expire(manual)
@@ -297,161 +380,169 @@ export class Retention {
   }
 
   async #deleteSegments(manual: boolean): Promise<boolean> {
-    const { node, losses, tables, logger } = this.#host
-    if (!node().ready) return false
-    const from = tables.trim.position
-    // The trimmer may delete the segments of an earlier decision while their age is read.
-    const segments = node()
-      .segments()
-      .filter(({ firstPosition }) => firstPosition >= from)
-    const { requiredStart } = this.diskUsage
-    const { count, expired } = await this.#countToDrop(segments, manual, requiredStart)
-    if (tables.tiered.isOn)
-      return await this.tiered!.trim(segments.slice(1, count + 1), requiredStart > from)
-    const first = segments[count]
-    if (count === 0 || first === undefined) return false
-    const { firstIndex: index, firstPosition: position } = first
-    const early = segments[expired]!.firstPosition
-    const lost = await lossesOfTrim(this.#host, { from, early, to: position })
-    logger.info('Deleting old segments of the log', {
-      index,
-      position,
-      forced: early < position,
-      percent: this.diskUsage.usedPercent
-    })
-    await losses.execute({ type: 'trimPrefix', index, position }, lost)
-    return true
+    const { tables, moved } = this.#host
+    await this.#proposals.settle()
+    // Until the files are measured anew, the last decision's effect would be requested again.
+    const neededBytes = moved.needsReview ? 0 : this.diskUsage.neededBytes
+    await this.#proposals.unlistEmpty()
+    if (!tables.tiered.isOn) return await this.#cleanDisks(manual, neededBytes)
+    const isTrimmed = await this.#trimUploaded(manual, neededBytes)
+    if (tables.kept.segments.length === 0) return isTrimmed
+    // Messages that were moved before tiered storage was turned on are not in the bucket.
+    const isStuck = !isTrimmed && this.tiered!.blocker !== null
+    return (await this.#cleanDisks(manual, isStuck ? neededBytes : 0)) || isTrimmed
   }
 
-  /**
-   * Returns the position beyond which the disk policy or a backlog forbids a trim, and updates
-   * `backlogs`. With tiered storage, that is decided when the last copy is deleted.
-   */
-  async #allowedStart(
-    segments: readonly SegmentInfo[],
-    manual: boolean,
-    requiredStart: number
-  ): Promise<number> {
-    const { tables, node } = this.#host
-    const settings = this.#settings
-    const isTiered = tables.tiered.isOn
-    let expired = 0
-    for (const next of isTiered ? [] : segments.slice(1)) {
-      if (next.firstIndex === 0 || !(await this.#isExpired(segments[expired]!, next, manual))) break
-      expired += 1
-    }
-    const unexpired = segments[expired]?.firstPosition ?? 0
-    // The segments before it are deleted to free space, if they may be.
-    const fitting = segments.find(each => each.firstPosition >= requiredStart) ?? segments.at(-1)
-    // Expired segments also free space for the files of other programs, one in each pass.
-    const released = expired > 0 && this.diskUsage.lacksSpace ? segments[1]!.firstPosition : 0
-    const forced = Math.max(fitting?.firstPosition ?? 0, released)
-    const { logCapacityBytes: capacityBytes, marginBytes } = this.diskUsage
-    const endPosition = node().log.committedPosition
-    const half = capacityBytes > 0 ? endPosition - capacityBytes * BACKLOG_FRACTION : 0
-    const owed = await owedBacklogs(this.#host, settings, {
-      from: this.#firstOnlyLocal,
-      before: Math.max(unexpired, forced, half),
-      byWallClock: manual || this.#areClocksStable
-    })
-    const held = owed.filter(({ isProtected }) => isProtected || keepsUnfinished(settings))
-    const guarded = owed.filter(({ isProtected }) => isProtected)
-    const keepsUnexpired = settings.cleanFileForcibly === false
-    const atRisk = owed.filter(
-      ({ isProtected, position }) => !isProtected && (!keepsUnexpired || position < unexpired)
-    )
-    const log = { segments, endPosition, nowMs: node().timeMs(), capacityBytes }
-    const isMeasured = capacityBytes > 0
-    this.backlogs = {
-      holding: isTiered ? this.tiered!.keptFor : backlogsText(held),
-      atRisk: isMeasured ? forecastText(atRisk, log) : null,
-      blocking: forecastText(guarded, { ...log, capacityBytes: capacityBytes + marginBytes }),
-      blocker: guarded.find(({ position }) => position < forced) ?? null
-    }
-    if (isTiered) return Number.POSITIVE_INFINITY
-    return Math.min(
-      guarded[0]?.position ?? Number.POSITIVE_INFINITY,
-      Math.max(forced, held[0]?.position ?? Number.POSITIVE_INFINITY),
-      // A segment that expires after this search waits for the next pass.
-      keepsUnexpired ? unexpired : Math.max(unexpired, forced)
-    )
-  }
-
-  /** Returns how many segments are to be deleted, and how many of those have expired. */
-  async #countToDrop(
-    segments: readonly SegmentInfo[],
-    manual: boolean,
-    requiredStart: number
-  ): Promise<{ count: number; expired: number }> {
-    const { node, tables, hasBucket } = this.#host
-    const settings = this.#settings
-    // Tiered storage that is configured but not yet started holds back as much as an empty bucket.
-    const stored = tables.tiered.head?.stored ?? (hasBucket ? 0 : Number.POSITIVE_INFINITY)
-    const byTime =
-      manual ||
+  /** Whether expired messages are deleted now, rather than in the hours of `deleteWhen`. */
+  get #isTimeToDelete(): boolean {
+    const { node, tables } = this.#host
+    const { diskMaxUsedPercent, deleteWhenHours } = this.#settings
+    return (
       tables.tiered.isOn ||
       this.diskUsage.lacksSpace ||
-      this.diskUsage.usedPercent > settings.diskMaxUsedPercent ||
+      this.diskUsage.usedPercent > diskMaxUsedPercent ||
       node().status().peers.some(isLowOnSpace) ||
-      settings.deleteWhenHours.includes(new Date(this.#host.node().wallMs()).getHours())
-    const isUrgent = requiredStart > (segments[0]?.firstPosition ?? 0)
-    const allowed = await this.#allowedStart(segments, manual, requiredStart)
-    if (!byTime && !isUrgent) return { count: 0, expired: 0 }
-    const needed = isUrgent ? Number.POSITIVE_INFINITY : this.#firstNeeded()
-    const pinned = await this.#firstPinned(segments)
-    let count = 0
-    let expired = 0
-    // Segments of `count` that can be deleted now.
-    let free = 0
-    const countMax = tables.tiered.isOn ? segments.length : SEGMENTS_PER_PASS
-    while (count + 1 < segments.length) {
-      const segment = segments[count]!
-      const next = segments[count + 1]!
-      if (!segment.sealed || next.firstIndex === 0 || next.firstPosition > allowed) break
-      // A limit on freeing space would be a limit on the send rate.
-      if (count >= countMax && segment.firstPosition >= requiredStart) break
-      // Keep what a lagging member still needs, to save it a copy of the whole log.
-      if (next.firstIndex > needed || (!isUrgent && next.firstPosition > node().snapshotFloor))
-        break
-      if (next.firstPosition > stored && segment.firstPosition >= requiredStart) break
-      if (await this.#isExpired(segment, next, manual)) expired = count + 1
-      else if (segment.firstPosition >= requiredStart) break
-      count += 1
-      if (next.firstPosition <= pinned) free = count
+      deleteWhenHours.includes(new Date(node().wallMs()).getHours())
+    )
+  }
+
+  /** Whether there is anything to decide or to report, apart from a shortage. */
+  #isSurveyDue(expiredEnd: number): boolean {
+    const { clock, tables, readable } = this.#host
+    const nowMs = clock.monotonicMs()
+    if (nowMs < this.#surveyMs.may) return false
+    const { position } = tables.trim
+    const { holding, rejected } = this.backlogs
+    if (this.#isFilling || expiredEnd > position || holding !== null || rejected.size > 0)
+      return true
+    if (nowMs < this.#surveyMs.must) return false
+    if (tables.kept.starts.size > 0) return true
+    return this.canMove && readable.topics().some(t => tables.visibility(t).start > position)
+  }
+
+  async #survey(expiredEnd: number, byWallClock: boolean): Promise<Survey> {
+    const { clock, sizes, node } = this.#host
+    if (keepsUnfinished(this.#settings)) await settlesWithin(clock, MEASURE_MS_MAX, sizes.measure())
+    const beganMs = clock.monotonicMs()
+    const { canMove } = this
+    const reservedMs = this.#reservedMs
+    const query = { reservedMs, expiredEnd, nowMs: node().timeMs(), byWallClock, canMove }
+    const survey = await Survey.take(this.#host, this.#settings, query)
+    const nowMs = clock.monotonicMs()
+    const pauseMs = SURVEY_PAUSE_FACTOR * (nowMs - beganMs)
+    this.#surveyMs = { may: nowMs + pauseMs, must: nowMs + EXPIRE_INTERVAL_MS }
+    return survey
+  }
+
+  /** Deletes expired messages, and others as far as `neededBytes` requires. */
+  async #cleanDisks(manual: boolean, neededBytes: number): Promise<boolean> {
+    const host = this.#host
+    const { node, tables, clock, logger, segmentBytes } = host
+    const { term } = node()
+    const { canMove, diskUsage } = this
+    const isTiered = tables.tiered.isOn
+    const limits = new TrimLimits(host, neededBytes > 0)
+    const expired = await this.#expiredEnd(limits.segments, manual)
+    if (!manual && neededBytes === 0 && !this.#isSurveyDue(expired)) {
+      if (!this.#isFilling && !isTiered)
+        this.backlogs = { ...NO_BACKLOGS, holding: this.backlogs.holding }
+      return false
     }
-    this.isPinned = free < count
-    if (this.isPinned) this.#reportPinned(segments.slice(free, count + 1))
-    return { count: free, expired: Math.min(expired, free) }
+    const expiredEnd = manual || neededBytes > 0 || this.#isTimeToDelete ? expired : 0
+    const survey = await this.#survey(expiredEnd, manual || this.#areClocksStable)
+    const extent = this.#extent(limits, expired, neededBytes)
+    if (canMove) this.backlogs = reportOfTopics(survey.topics, extent)
+    else if (!isTiered) this.backlogs = reportOfLog(survey.debts, extent)
+    const logStart = tables.keptFrom(0)
+    const strays = this.#strayPops(survey)
+    const pinned = await this.#firstPinned(limits.segments, strays)
+    const { plan, cut, start, target } = await planCleanup({
+      ...{ clock, survey, logStart, expiredEnd, canMove, neededBytes, segmentBytes, pinned },
+      limits: isTiered ? limits.withoutStarts() : limits,
+      moved: [...tables.kept.segments],
+      isCrowded: diskUsage.lacksSpace && expiredEnd > 0,
+      logBytes: extent.endPosition - tables.trim.position,
+      movedBytes: host.moved.keptBytes,
+      capacityBytes: extent.capacityBytes
+    })
+    const position = start?.firstPosition ?? logStart
+    if (!isTiered) this.isPinned = position < target
+    if (position < target) limits.requestRelocation(pinned, target)
+    else if (neededBytes > 0 && strays.some(pop => pop.position < logStart)) host.pinned(logStart)
+    const outcome = await plan.outcome(Math.min(cut, position), position)
+    invariant(canMove || outcome.movedFrom >= position, 'a group that cannot move keeps its log')
+    const segments = limits.segments.filter(each => start && each.firstPosition <= position)
+    if (start !== undefined) {
+      const forced = cut > 0 && position > expiredEnd
+      const fields = { index: start.firstIndex, position, forced, percent: diskUsage.usedPercent }
+      logger.info('Deleting old segments of the log', fields)
+    }
+    return await this.#proposals.carryOut(outcome, segments, () => {
+      // Another leader may have changed the starts meanwhile.
+      if (node().term !== term) throw new NotLeaderError(node().leaderId)
+    })
   }
 
-  /** `segments`: those that would be deleted, and the one after them. */
-  #reportPinned(segments: readonly SegmentInfo[]): void {
-    const limit = segments[0]!.firstPosition + PINNED_BYTES
-    const last = segments.findLastIndex(({ firstPosition }) => firstPosition <= limit)
-    this.#host.pinned(segments[Math.max(1, last)]!.firstPosition)
+  /** Deletes the segments that tiered storage has, or those that a full disk cannot keep. */
+  async #trimUploaded(manual: boolean, neededBytes: number): Promise<boolean> {
+    const { tables } = this.#host
+    const limits = new TrimLimits(this.#host, neededBytes > 0)
+    const { segments, starts, storedUntil } = limits
+    const extent = this.#extent(limits, 0, neededBytes)
+    const before = Math.max(extent.requiredStart, extent.endPosition - extent.capacityBytes / 2)
+    const query = { from: storedUntil, before, byWallClock: manual || this.#areClocksStable }
+    const { all } = await readersDebts(this.#host, this.#settings, query)
+    this.backlogs = { ...reportOfLog(all, extent), holding: this.tiered!.keptFor }
+    const expiredEnd = Math.min(storedUntil, await this.#expiredInLog(segments, manual))
+    const fitting = starts.find(each => each.firstPosition >= extent.requiredStart) ?? starts.at(-1)
+    const forced = neededBytes > 0 ? (fitting?.firstPosition ?? 0) : 0
+    const target = limits.startBefore(Math.max(expiredEnd, forced))?.firstPosition ?? 0
+    const pinned = await this.#firstPinned(segments, [])
+    const free = limits.startBefore(Math.min(target, pinned))?.firstPosition ?? tables.trim.position
+    this.isPinned = free < target
+    if (this.isPinned) limits.requestRelocation(pinned, target)
+    const allowed = starts.filter(({ firstPosition }) => firstPosition <= free)
+    return await this.tiered!.trim(allowed, neededBytes > 0)
   }
 
-  /** Returns the lowest entry that a member still has to fetch. */
-  #firstNeeded(): number {
-    const { node } = this.#host
-    let index = Number.POSITIVE_INFINITY
-    // A member that does not respond, is paused, or lags behind the log's start gets a snapshot.
-    // Waiting for one with a full disk would fill the other disks too.
-    const start = node().segments()[0]?.firstIndex ?? 0
-    for (const { active, paused, matchIndex } of node().status().peers)
-      if (active && !paused && matchIndex + 1 >= start) index = Math.min(index, matchIndex + 1)
-    return index
+  #extent({ segments }: TrimLimits, expiredEnd: number, neededBytes: number): Extent {
+    const { node, tables, segmentBytes } = this.#host
+    const inLog = segments.map(({ firstPosition: first, bytes, lastTimeMs }) => {
+      return { first, end: first + bytes, lastTimeMs }
+    })
+    return {
+      segments: [...tables.kept.segments, ...inLog],
+      endPosition: node().log.committedPosition,
+      nowMs: node().timeMs(),
+      expiredEnd,
+      capacityBytes: this.diskUsage.logCapacityBytes,
+      marginBytes: this.diskUsage.marginBytes,
+      segmentBytes,
+      requiredStart: neededBytes > 0 ? tables.trim.position + neededBytes : 0
+    }
+  }
+
+  /** Returns the popped messages that are relocated instead of moved. */
+  #strayPops({ debts }: Survey): Debt[] {
+    const { tables, segmentBytes, appliedPosition } = this.#host
+    const popped = debts.filter(({ kind }) => kind === 'inFlight')
+    if (!this.canMove) return popped
+    const ofLastValues = popped.filter(({ topic }) => tables.compacted.has(topic))
+    return [...ofLastValues, ...strayPops(debts, appliedPosition(), segmentBytes)]
   }
 
   /**
-   * Returns the position of the first message that is needed longer than the log is kept. Even a
-   * full disk does not justify its deletion: it was accepted, and no other copy exists.
+   * Returns the position of the first message that must be relocated before its segment goes. Even
+   * a full disk does not justify its deletion: it was accepted, and no other copy exists.
    */
-  async #firstPinned(segments: readonly SegmentInfo[]): Promise<number> {
+  async #firstPinned(segments: readonly SegmentInfo[], popped: readonly Debt[]): Promise<number> {
+    const { tables } = this.#host
     const log = this.#tableLog(segments)
-    let position = await pinnedByPolicy(this.#host, this.#settings)
+    let position = Number.POSITIVE_INFINITY
+    for (const pop of popped)
+      if (pop.position >= tables.trim.position) position = Math.min(position, pop.position)
     for (const table of this.#tables)
-      position = Math.min(position, (await table.pinned?.(this.#host.tables, log)) ?? position)
+      position = Math.min(position, (await table.pinned?.(tables, log)) ?? position)
     return position
   }
 
@@ -479,7 +570,7 @@ export class Retention {
       firstYounger: async ageMs =>
         manual ? Number.POSITIVE_INFINITY : await this.firstYounger(ageMs),
       hide: async (topic, to, command) => {
-        const range = { from: tables.keptFrom(0), early: to, to }
+        const range = { from: tables.firstKept(topic), early: to, to }
         return await losses.execute(command, await lossesOfTrim(this.#host, range, topic))
       },
       segments,

@@ -5,19 +5,16 @@ import {
   liteTopicOf,
   popRetryTopics,
   RETRY_PREFIX,
-  resolverOf,
   topicTypeOf
 } from '../../protocol/index.ts'
-import { offsetsKey } from '../metadata/offsets.ts'
 import type { Lookups } from '../read/lookups.ts'
 import type { ReadableQueue, ReadableQueues } from '../read/readableQueues.ts'
 import type { Activity } from '../state/activity.ts'
 import type { Tables } from '../tables/tables.ts'
-import { attributesOf, keepsUnfinished, type PolicySettings, protectionOf } from './diskPolicy.ts'
 import type { Loss } from './losses.ts'
 
 /** Queues that are checked per event loop tick. */
-const QUEUES_PER_TICK = 2_000
+export const QUEUES_PER_TICK = 2_000
 
 export interface CountingHost {
   readonly clock: Clock
@@ -43,68 +40,124 @@ type Count = (from: number, to: number) => number
 /** Groups with their offsets in one queue. */
 type Readers = readonly (readonly [group: string, offset: number])[]
 
+/** A queue that applications read. `name` differs from `topic` for a lite topic. */
+interface ReadQueue {
+  readonly topic: string
+  readonly name: string
+  readonly queueId: number
+  /** null: its messages are read through lite topics. */
+  readonly readers: Readers | null
+  readonly isLight: boolean
+}
+
+/** Returns what a decision deletes of a queue or light message queue; null if nothing. */
+export type RangeOf = (name: string, queueId: number) => TrimRange | null
+
 /**
  * Returns the losses of a trim, in all topics or `only` one. Delayed and in-flight messages are
  * relocated before it.
  */
-export async function lossesOfTrim(
+export function lossesOfTrim(
   host: CountingHost,
   range: TrimRange,
   only: string | null = null
 ): Promise<Loss[]> {
-  const { clock, lookups, readable } = host
-  const { firstSelected } = host.activity()
+  return lossesOfQueues(host, () => range, only)
+}
+
+/** As `lossesOfTrim`, with a range for each queue. */
+export async function lossesOfQueues(
+  host: CountingHost,
+  rangeOf: RangeOf,
+  only: string | null = null
+): Promise<Loss[]> {
   const losses: Loss[] = []
-  const deleted = new Map<string, number>()
-  const isTiered = range.from < host.tables.trim.position
+  const deleted = new Map<string, { messages: number; range: TrimRange }>()
   let checked = 0
-  for (const { topic, name, queueId, readers: all, isLight } of queuesOf(host, only)) {
-    if (++checked % QUEUES_PER_TICK === 0) await endOfTick(clock)
-    // Messages before the start were counted when they were hidden.
-    const { start } = host.tables.visibility(name)
-    // A compacted topic loses only messages that newer ones have replaced.
-    if (host.tables.compacted.has(topic) || start >= range.to) continue
-    const queue = readable.find(name, queueId)
-    const count: Count = (first, end) => readable.count(name, queueId, first, end)
-    if (queue === undefined || (isLight && lagging(all, 0, queue.maxOffset, count) === null))
-      continue
-    const to = await lookups.offsetAt(queue, range.to)
-    if (to === queue.minOffset) continue
-    // The trim before this one may not have moved the queue's start yet.
-    const known = await lookups.offsetAt(queue, Math.max(start, range.from))
-    // Units that are not built yet belong to the oldest part of tiered storage.
-    const from = known === queue.builtOffset && isTiered && start === 0 ? queue.minOffset : known
-    const early = await lookups.offsetAt(queue, Math.max(start, range.early))
-    deleted.set(name, (deleted.get(name) ?? 0) + count(from, to))
-    const readers = all === null ? null : await atCursors(host, name, queue, all)
-    // A group does not lose the messages that its filter rejects.
-    for (const reader of readers ?? []) {
-      const [group, next] = [reader[0], Math.max(from, reader[1])]
-      const selected = next < to ? await firstSelected({ topic: name, queueId }, group, next) : next
-      if (selected > next) reader[1] = selected
-    }
-    if (!isLight && to > early)
-      losses.push({ cause: 'early', topic, groups: [], messages: count(early, to) })
-    const expired = lagging(readers, from, early, count)
-    if (expired !== null)
-      losses.push({ cause: expired.groups.length > 0 ? 'expired' : 'noGroup', topic, ...expired })
-    const forced = lagging(readers, early, to, count)
-    if (forced !== null) losses.push({ cause: 'disk', topic, ...forced })
+  for (const queue of queuesOf(host, only)) {
+    if (++checked % QUEUES_PER_TICK === 0) await endOfTick(host.clock)
+    const range = rangeOf(queue.name, queue.queueId)
+    const messages = range === null ? 0 : await addLosses(host, queue, range, losses)
+    if (range === null || messages === 0) continue
+    const before = deleted.get(queue.name) ?? { messages: 0, range }
+    const [from, to] = [
+      Math.min(before.range.from, range.from),
+      Math.max(before.range.to, range.to)
+    ]
+    deleted.set(queue.name, { messages: before.messages + messages, range: { ...range, from, to } })
   }
-  for (const backlog of host.tables.collect('backlogsIn', range.from, range.to).flat()) {
+  const ranges = Array.from(deleted.values(), ({ range }) => range)
+  const from = ranges.reduce((min, range) => Math.min(min, range.from), Number.POSITIVE_INFINITY)
+  const to = ranges.reduce((max, range) => Math.max(max, range.to), 0)
+  for (const backlog of from < to ? host.tables.collect('backlogsIn', from, to).flat() : []) {
     const { topic, group, firstPosition } = backlog
-    const messages = Math.min(backlog.messages, deleted.get(topic) ?? 0)
-    const cause = firstPosition < range.early ? 'expired' : 'disk'
+    const ofTopic = deleted.get(topic)
+    if (ofTopic === undefined || firstPosition >= ofTopic.range.to) continue
+    const messages = Math.min(backlog.messages, ofTopic.messages)
+    const cause = firstPosition < ofTopic.range.early ? 'expired' : 'disk'
     if (messages > 0) losses.push({ cause, topic, groups: [group], messages })
   }
   return losses
+}
+
+/** Adds the losses of one queue. Resolves to the number of its deleted messages. */
+async function addLosses(
+  host: CountingHost,
+  { topic, name, queueId, readers: all, isLight }: ReadQueue,
+  range: TrimRange,
+  losses: Loss[]
+): Promise<number> {
+  const { lookups, readable, tables } = host
+  // Messages before the start were counted when they were hidden.
+  const { start } = tables.visibility(name)
+  // A compacted topic loses only messages that newer ones have replaced.
+  if (tables.compacted.has(topic) || start >= range.to) return 0
+  const queue = readable.find(name, queueId)
+  const count: Count = (first, end) => readable.count(name, queueId, first, end)
+  if (queue === undefined || (isLight && lagging(all, 0, queue.maxOffset, count) === null)) return 0
+  const to = await lookups.offsetAt(queue, range.to)
+  if (to === queue.minOffset) return 0
+  // The trim before this one may not have moved the queue's start yet.
+  const known = await lookups.offsetAt(queue, Math.max(start, range.from))
+  // Units that are not built yet belong to the oldest part of tiered storage.
+  const isTiered = tables.tiered.isOn && range.from < tables.trim.position
+  const from = known === queue.builtOffset && isTiered && start === 0 ? queue.minOffset : known
+  const early = await lookups.offsetAt(queue, Math.max(start, range.early))
+  const readers = all && (await pastUnselected(host, queue, all, from, to))
+  if (!isLight && to > early)
+    losses.push({ cause: 'early', topic, groups: [], messages: count(early, to) })
+  const expired = lagging(readers, from, early, count)
+  if (expired !== null)
+    losses.push({ cause: expired.groups.length > 0 ? 'expired' : 'noGroup', topic, ...expired })
+  const forced = lagging(readers, early, to, count)
+  if (forced !== null) losses.push({ cause: 'disk', topic, ...forced })
+  return count(from, to)
+}
+
+/** Advances groups past the messages in [from, to) that their filters reject: those are no loss. */
+async function pastUnselected(
+  host: CountingHost,
+  queue: ReadableQueue,
+  readers: Readers,
+  from: number,
+  to: number
+): Promise<Readers> {
+  const { firstSelected } = host.activity()
+  const { topic, queueId } = queue
+  const advanced = await atCursors(host, topic, queue, readers)
+  for (const reader of advanced) {
+    const [group, next] = [reader[0], Math.max(from, reader[1])]
+    const selected = next < to ? await firstSelected({ topic, queueId }, group, next) : next
+    if (selected > next) reader[1] = selected
+  }
+  return advanced
 }
 
 /**
  * Advances groups that have cursors to those cursors, because a stuck message keeps their offsets
  * far behind.
  */
-async function atCursors(
+export async function atCursors(
   { tables, lookups }: CountingHost,
   topic: string,
   queue: ReadableQueue,
@@ -117,134 +170,6 @@ async function atCursors(
     moved.push([group, Math.max(offset, read)])
   }
   return moved
-}
-
-/** A group's backlog in a topic. */
-export interface Owed {
-  readonly topic: string
-  readonly group: string
-  /** Log position of its oldest message. */
-  readonly position: number
-  /** Whether sends are rejected rather than its messages deleted. */
-  readonly isProtected: boolean
-}
-
-/** Selects backlogs by their oldest message. */
-export interface OwedQuery {
-  /** Log position before which messages are ignored. */
-  readonly from: number
-  /** Log position from which no backlog is of interest. */
-  readonly before: number
-  /** See `Activity.isActive`. */
-  readonly byWallClock: boolean
-}
-
-/** Resolves to the backlogs of protected and of active groups, oldest first. Visits all queues. */
-export async function owedBacklogs(
-  host: CountingHost,
-  settings: PolicySettings,
-  { from, before, byWallClock }: OwedQuery
-): Promise<Owed[]> {
-  if (from >= before) return []
-  const { clock, lookups, readable, tables } = host
-  const activity = host.activity()
-  const found = new Map<string, Owed>()
-  const isKept = (topic: string, group: string): boolean => {
-    const protection = protectionOf(tables, settings, topic, group)
-    if (protection !== null) return protection === 'protected'
-    return activity.isActive(topic, group, byWallClock)
-  }
-  const isOldest = (position: number, topic: string, group: string): boolean =>
-    position < (found.get(offsetsKey(topic, group))?.position ?? before)
-  const add = (position: number, topic: string, group: string, isInLog: boolean): void => {
-    if (!isOldest(position, topic, group)) return
-    const isProtected = isInLog && protectionOf(tables, settings, topic, group) === 'protected'
-    found.set(offsetsKey(topic, group), { topic, group, position, isProtected })
-  }
-  const positionOf = async (queue: ReadableQueue, offset: number): Promise<number> =>
-    (await lookups.unitOf(queue, offset))?.physicalOffset ?? Number.POSITIVE_INFINITY
-  let checked = 0
-  for (const { topic, name, queueId, readers, isLight } of queuesOf(host, null, awaited(host))) {
-    if (++checked % QUEUES_PER_TICK === 0) await endOfTick(clock)
-    const queue = readable.find(name, queueId)
-    // Last values and unresolved dead letters are relocated instead.
-    if (queue === undefined || readers === null || tables.compacted.has(topic)) continue
-    const resolver = resolverOf(topic)
-    const behind = readers.filter(
-      ([group, offset]) => offset < queue.maxOffset && group !== resolver && isKept(topic, group)
-    )
-    if (behind.length === 0) continue
-    const start = await lookups.offsetAt(queue, Math.max(from, tables.visibility(name).start))
-    for (const [group, offset] of await atCursors(host, name, queue, behind)) {
-      // A subscription alone protects nothing, because the next leader may not know it.
-      const isInLog =
-        isLight || topic.startsWith(RETRY_PREFIX) || tables.offsets.has(offsetsKey(topic, group))
-      if (isUnindexed(host, queue, offset, from)) add(from, topic, group, isInLog)
-      const next = Math.max(start, offset)
-      if (!isOldest(await positionOf(queue, next), topic, group)) continue
-      const selected = await activity.firstSelected({ topic: name, queueId }, group, next)
-      add(await positionOf(queue, selected), topic, group, isInLog)
-    }
-  }
-  for (const backlog of tables.collect('backlogsIn', from, Number.MAX_SAFE_INTEGER).flat()) {
-    const { topic, group, messages, firstPosition } = backlog
-    if (messages > 0 && isKept(topic, group))
-      add(Math.max(firstPosition, tables.visibility(topic).start), topic, group, true)
-  }
-  return [...found.values()].sort((a, b) => a.position - b.position)
-}
-
-/** Returns by topic the groups that expect its messages even without an offset. */
-function awaited({ tables, activity }: CountingHost): Map<string, string[]> {
-  const groups = activity().subscriptions()
-  for (const group of tables.groups.keys()) {
-    const { 'lite.bind.topic': parent, 'lite.sub.wildcard': wildcard } = attributesOf(tables, group)
-    if (parent && wildcard !== undefined) pushTo(groups, parent, group)
-  }
-  return groups
-}
-
-/** Resolves to the first local position that the settings pin; infinite if there is none. */
-export async function pinnedByPolicy(
-  host: CountingHost,
-  settings: PolicySettings
-): Promise<number> {
-  const { tiered, trim } = host.tables
-  if (tiered.isOn || !keepsUnfinished(settings)) return Number.POSITIVE_INFINITY
-  return await firstUnresolved(host, trim.position)
-}
-
-/**
- * Resolves to the first position from `from` on that may have an unresolved dead letter or
- * abandoned transaction; infinite if there is none.
- */
-export async function firstUnresolved(host: CountingHost, from: number): Promise<number> {
-  const { readable, lookups } = host
-  let first = Number.POSITIVE_INFINITY
-  for (const topic of readable.topics()) {
-    const group = resolverOf(topic)
-    if (group === null) continue
-    for (const queueId of readable.queueIds(topic)) {
-      const start = await lookups.offsetByPosition(topic, queueId, from)
-      const next = readable.nextOffset({ group, topic, queueId })
-      if (isUnindexed(host, readable.find(topic, queueId), next, from)) return from
-      const offset = Math.max(start, next)
-      const [unit] = await lookups.units(topic, queueId, offset, 1)
-      first = Math.min(first, unit?.physicalOffset ?? first)
-    }
-  }
-  return first
-}
-
-/** Returns whether a message may be anywhere in the bucket, because its unit is not built yet. */
-function isUnindexed(
-  { tables }: Queues,
-  queue: ReadableQueue | undefined,
-  offset: number,
-  from: number
-): boolean {
-  if (queue?.builtOffset === undefined || from >= tables.trim.position) return false
-  return Math.max(offset, queue.minOffset) < queue.builtOffset
 }
 
 /** Returns the losses if the topic is deleted now. */
@@ -284,20 +209,13 @@ function lagging(
 
 /**
  * Lists the queues that applications read, for one topic or for all. Lite topics are listed under
- * their parent. `subscriptions`: see `awaited`.
+ * their parent. `subscriptions`: by topic, the groups that read it even without an offset.
  */
-function* queuesOf(
+export function* queuesOf(
   { tables, readable }: Queues,
   only: string | null,
   subscriptions: ReadonlyMap<string, readonly string[]> = new Map()
-): Generator<{
-  topic: string
-  name: string
-  queueId: number
-  /** null: its messages are read through lite topics. */
-  readers: Readers | null
-  isLight: boolean
-}> {
+): Generator<ReadQueue> {
   const groupsOf = new Map<string, string[]>()
   // A group has no offset in its POP retry topic until it has read that.
   const retryOwners = new Map<string, string>()

@@ -93,6 +93,10 @@ export interface Backlog {
 
 /** Messages that were delivered to a group, which has not acknowledged them. */
 export interface Unacknowledged extends GroupQueue {
+  /** Log position of the first of them in their queue. */
+  readonly position: number
+  /** Lower bound of the positions at which they are read. It is higher after a relocation. */
+  readonly oldestPosition: number
   remainingOffsets(): number[]
 }
 

@@ -157,6 +157,13 @@ export class PopCheckpoint implements PopCheckpointRef {
     return oldest
   }
 
+  /** Position of the oldest copy of a message in flight; infinite if there is none. */
+  get oldestCopy(): number {
+    const none = Number.POSITIVE_INFINITY
+    if (this.#copies === null) return none
+    return Math.min(...this.remainingOffsets().map(offset => this.#copies!.get(offset) ?? none))
+  }
+
   /** Returns the offsets of all messages of the batch, acknowledged or not. */
   offsets(): number[] {
     const offsets: number[] = []

@@ -1,6 +1,6 @@
 import type { GroupsView } from '../../metadata/groups.ts'
 import type { LevelView } from '../../metadata/levels.ts'
-import { MOVING_LEVEL } from '../../metadata/moved.ts'
+import { type KeptMessages, MOVING_LEVEL } from '../../metadata/moved.ts'
 import { moveOffset, type OffsetTables } from '../../metadata/offsets.ts'
 import type { TopicsView } from '../../metadata/topics.ts'
 import type { TrimView } from '../../metadata/trims.ts'
@@ -26,6 +26,7 @@ export interface Own {
 
 export interface Needs extends Own, OffsetTables, TopicsView, GroupsView, LevelView, TrimView {
   readonly tiered: TieredView
+  readonly kept: KeptMessages
 }
 
 function popTake(tables: Needs, { take }: { take: PoppedBatch }): boolean {
@@ -48,14 +49,29 @@ function popChange({ pops }: Needs, { change }: { change: PopChange }): boolean 
   return pops.change(change)
 }
 
-/** Consumers of a backlog have old messages in flight. The bucket or the moved files keep those. */
-function pinned({ pops, tiered, trim, featureLevel }: Needs): number {
-  const keepsOlder = tiered.isOn || featureLevel >= MOVING_LEVEL
-  if (!keepsOlder || pops.oldestPosition >= trim.position) return pops.oldestPosition
-  let position = Number.POSITIVE_INFINITY
-  for (const { oldestPosition } of pops.all())
-    if (oldestPosition >= trim.position) position = Math.min(position, oldestPosition)
-  return position
+/** Returns the lowest of these positions of all checkpoints, as far as they are in the log. */
+function oldestInLog({ pops, trim }: Needs, positionOf: (pop: PopCheckpoint) => number): number {
+  let oldest = Number.POSITIVE_INFINITY
+  for (const pop of pops.all()) {
+    const position = positionOf(pop)
+    if (position >= trim.position) oldest = Math.min(oldest, position)
+  }
+  return oldest
+}
+
+function pinned(tables: Needs): number {
+  // Consumers of tiered storage always have old messages in flight. The bucket keeps those.
+  if (tables.tiered.isOn) return oldestInLog(tables, pop => pop.oldestPosition)
+  if (tables.featureLevel < MOVING_LEVEL) return tables.pops.oldestPosition
+  // Retention decides whether an original is moved or relocated.
+  return oldestInLog(tables, pop => pop.oldestCopy)
+}
+
+function oldestReadable(tables: Needs): number {
+  if (tables.tiered.isOn || tables.featureLevel < MOVING_LEVEL) return tables.pops.oldestPosition
+  const isKept = ({ topic, queueId, position }: PopCheckpoint): boolean =>
+    position < tables.trim.position || tables.kept.startOf(topic, queueId) <= position
+  return oldestInLog(tables, pop => (isKept(pop) ? pop.oldestCopy : pop.oldestPosition))
 }
 
 export const popTable = {
@@ -112,7 +128,7 @@ export const popTable = {
     if (checkpoint !== null) pops.relocated(checkpoint, queueOffset, copy.physicalOffset)
   },
   unacknowledged: ({ pops }) => [...pops.all()],
-  oldestReadable: tables => (tables.tiered.isOn ? tables.pops.oldestPosition : pinned(tables)),
+  oldestReadable,
   pinned,
   invariants: { 'each queue with a pop has a checkpoint': ({ pops }) => pops.count >= pops.queues }
 } satisfies Table<Needs>

@@ -8,15 +8,11 @@ import type { SegmentInfo } from '../../../raft/index.ts'
 import type { StoreContext } from '../../context.ts'
 import { oldestReadable } from '../../metadata/trims.ts'
 import { backlogsText } from '../../retention/backlogReport.ts'
-import { keepsUnfinished, type PolicySettings } from '../../retention/diskPolicy.ts'
+import { type Debt, type DebtQuery, oldestByReader, readersDebts } from '../../retention/debts.ts'
+import type { PolicySettings } from '../../retention/diskPolicy.ts'
 import { firstPinned } from '../../retention/logPins.ts'
 import type { Loss, Losses } from '../../retention/losses.ts'
-import {
-  type CountingHost,
-  firstUnresolved,
-  lossesOfTrim,
-  owedBacklogs
-} from '../../retention/unconsumed.ts'
+import { type CountingHost, lossesOfTrim } from '../../retention/unconsumed.ts'
 import type { TrimVerifier } from '../../tieredService.ts'
 import type { StoredSegment } from './tiered.ts'
 
@@ -67,14 +63,12 @@ export class TieredRetention {
     let to = this.#expiredUntil(from, byWallClock)
     // Losses are counted in the queues. With `tieredEnds`, those are no longer built.
     if (to === from || (to < whole.indexedPosition && !this.#settings.tieredEnds)) return false
-    const keeps = keepsUnfinished(this.#settings) && !this.#settings.tieredEnds
     const query = { from, before: this.#settings.tieredEnds ? from : to, byWallClock }
-    const owed = await owedBacklogs(this.#host, this.#settings, query)
-    const held = owed.filter(({ isProtected }) => isProtected || keeps)
-    this.keptFor = backlogsText(held)
+    const held = await this.#debts(query)
+    this.keptFor = backlogsText(held.filter(({ kind }) => kind !== 'deadLetters'))
     if (held[0] !== undefined) to = tables.tiered.segmentAt(held[0].position)?.firstPosition ?? from
     if (to <= from) return false
-    if (!(await this.#isUnpinned(from, to, keeps))) return false
+    if (!this.#isUnpinned(to)) return false
     const lost = await lossesOfTrim(this.#host, { from, early: to, to })
     logger.info('Deleting expired segments from tiered storage', { position: to })
     await losses.execute({ type: 'tiered', change: { kind: 'expire', position: to } }, lost)
@@ -173,19 +167,21 @@ export class TieredRetention {
     const settings = this.#settings
     if (settings.cleanFileForcibly === false)
       return 'cleanFileForciblyEnable is false, or tieredStoreDiskFullPolicy is REJECT_SENDS'
-    const owed = await owedBacklogs(this.#host, settings, { from, before, byWallClock: false })
-    const guarded = backlogsText(owed.filter(({ isProtected }) => isProtected))
-    if (guarded !== null) return `they have the protected backlog of ${guarded}`
-    if (await this.#isUnpinned(from, before, keepsUnfinished(settings))) return null
-    return 'POP messages are in flight, or dead letters are unresolved'
+    const debts = await this.#debts({ from, before, byWallClock: false })
+    const owed = backlogsText(debts.filter(({ hasLeft }) => !hasLeft))
+    if (owed !== null) return `they have the backlog of ${owed}`
+    return this.#isUnpinned(before) ? null : 'POP messages are in flight'
+  }
+
+  async #debts(query: DebtQuery): Promise<Debt[]> {
+    return oldestByReader((await readersDebts(this.#host, this.#settings, query)).all)
   }
 
   /**
    * Requests the relocation of pinned messages before the position. Returns whether there are none.
    */
-  async #isUnpinned(from: number, position: number, keepsUnresolved: boolean): Promise<boolean> {
-    const unresolved = keepsUnresolved ? await firstUnresolved(this.#host, from) : position
-    if (Math.min(unresolved, oldestReadable(this.#host.tables)) >= position) return true
+  #isUnpinned(position: number): boolean {
+    if (oldestReadable(this.#host.tables) >= position) return true
     this.#host.pinned(position)
     return false
   }

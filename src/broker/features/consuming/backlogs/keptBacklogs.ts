@@ -21,6 +21,7 @@ export function keptBacklogs(broker: AdminContext): Feature {
       !isOfTool(group) &&
       (broker.term.find(GroupActivity)?.isActive(topic, group, byWallClock) ?? true),
     subscriptions: () => subscriptionsOf(broker),
+    otherReaders: async () => [],
     async firstSelected(queue, group, from) {
       const { topic, queueId } = queue
       // The range is void in another topic of the same name.

@@ -1,0 +1,210 @@
+/** Gathers the facts for decision.ts: the parts of each queue, and their sizes. */
+import { endOfTick, getOrInsert, groupBy } from '../../platform/index.ts'
+import {
+  HOLDING_TOPICS,
+  isSystemTopic,
+  liteTopicOf,
+  resolverOf,
+  timeToLiveMs
+} from '../../protocol/index.ts'
+import { LIGHT_QUEUES } from '../metadata/moved.ts'
+import type { QueueSizes } from '../queues/queueSizes.ts'
+import type { ReadableQueue } from '../read/readableQueues.ts'
+import { MARKERS_TOPIC } from '../storedMessageView.ts'
+import { type Debt, inFlightDebts, readersDebts } from './debts.ts'
+import { marksOf, type QueueMarks, type TopicBytes } from './decision.ts'
+import { keepsUnfinished, type PolicySettings } from './diskPolicy.ts'
+import { firstPinned } from './logPins.ts'
+import type { MovedUsage } from './mover.ts'
+import { type CountingHost, QUEUES_PER_TICK } from './unconsumed.ts'
+
+const NONE = Number.POSITIVE_INFINITY
+
+export interface SurveyHost extends CountingHost {
+  readonly sizes: QueueSizes
+  readonly moved: MovedUsage
+}
+
+export interface SurveyQuery {
+  /** The broker's retention, ms, and the log position before which it has passed. */
+  readonly reservedMs: number
+  readonly expiredEnd: number
+  /** Log time, ms. */
+  readonly nowMs: number
+  /** See `Activity.isActive`. */
+  readonly byWallClock: boolean
+  /** Whether messages can be moved. Otherwise everything after a debt stays too. */
+  readonly canMove: boolean
+}
+
+export interface QueueFacts extends QueueMarks {
+  readonly topic: string
+  /** By unit numbers. null for `MARKERS_TOPIC` and `LIGHT_QUEUES`, which are in no such queue. */
+  readonly queue: ReadableQueue | null
+}
+
+export interface TopicFacts extends TopicBytes {
+  readonly queues: readonly QueueFacts[]
+  readonly debts: readonly Debt[]
+}
+
+export class Survey {
+  readonly topics: TopicFacts[] = []
+  /** The debts of all kinds, in no order. */
+  debts: Debt[] = []
+  readonly #host: SurveyHost
+  readonly #settings: PolicySettings
+  readonly #query: SurveyQuery
+  /** The results of searches: by queue, the first unit at or after each position. */
+  readonly #units = new Map<ReadableQueue, Map<number, number>>()
+
+  /** Visits all queues. Rejects if the units of one cannot be read. */
+  static async take(
+    host: SurveyHost,
+    settings: PolicySettings,
+    query: SurveyQuery
+  ): Promise<Survey> {
+    const survey = new Survey(host, settings, query)
+    await survey.#gather()
+    return survey
+  }
+
+  private constructor(host: SurveyHost, settings: PolicySettings, query: SurveyQuery) {
+    this.#host = host
+    this.#settings = settings
+    this.#query = query
+  }
+
+  /** Resolves to the estimated bytes of a queue's messages in the positions [from, to). */
+  async bytesIn({ queue }: QueueFacts, from: number, to: number): Promise<number> {
+    if (queue === null || from >= to) return 0
+    const [first, end] = [await this.#unitAt(queue, from), await this.#unitAt(queue, to)]
+    if (first >= end) return 0
+    const measured = this.#host.sizes.between(queue, first, end)
+    return measured ?? (end - first) * ((await this.#host.lookups.unitOf(queue, first))?.size ?? 0)
+  }
+
+  /** Resolves to a lower bound of a queue's first message from a position on; infinite if none. */
+  async firstFrom({ queue }: QueueFacts, position: number): Promise<number> {
+    if (queue === null || isUnbuilt(queue)) return position
+    const unit = await this.#unitAt(queue, position)
+    if (unit >= queue.maxOffset) return NONE
+    return Math.max(position, (await this.#host.lookups.unitOf(queue, unit))?.physicalOffset ?? 0)
+  }
+
+  async #unitAt(queue: ReadableQueue, position: number): Promise<number> {
+    if (position === NONE) return queue.maxOffset
+    const known = getOrInsert(this.#units, queue, () => new Map<number, number>())
+    if (!known.has(position))
+      known.set(position, await this.#host.lookups.offsetAt(queue, position))
+    return known.get(position)!
+  }
+
+  async #gather(): Promise<void> {
+    const host = this.#host
+    const { byWallClock } = this.#query
+    // A pop may move its group's offset forwards during the search, and a change of mode back.
+    const popped = inFlightDebts(host)
+    const { all, read } = await readersDebts(host, this.#settings, {
+      from: 0,
+      before: NONE,
+      byWallClock
+    })
+    const byTopic = groupBy([...all, ...popped, ...inFlightDebts(host)], ({ topic }) => topic)
+    let checked = 0
+    for (const topic of this.#keptTopics()) {
+      const debts = [...(byTopic.get(topic) ?? []), ...this.#debtsBySettings(topic)]
+      // Popped messages that cannot be moved are relocated, so the trim must be planned past them.
+      const isHeld = (debt: Debt): boolean =>
+        debt.kind !== 'inFlight' || this.#query.canMove || debt.position < host.tables.trim.position
+      const queues = this.#queuesOf(topic, debts.filter(isHeld))
+      const hasReader = read.has(topic) || isSystemTopic(topic) || !isTopic(topic)
+      this.topics.push({ topic, hasReader, queues, debts, ...(await this.#measure(topic, queues)) })
+      checked += queues.length
+      if (checked < QUEUES_PER_TICK) continue
+      checked = 0
+      await endOfTick(host.clock)
+    }
+    // Last values are never moved, so a popped one must be relocated.
+    const ofLastValues = [...byTopic].filter(([topic]) => host.tables.compacted.has(topic))
+    this.debts = [...this.topics.flatMap(t => t.debts), ...ofLastValues.flatMap(([, d]) => d)]
+  }
+
+  /** What is still needed of the other topics is relocated through the log. */
+  #keptTopics(): string[] {
+    const { readable, tables } = this.#host
+    const isRelocated = (topic: string): boolean =>
+      tables.compacted.has(topic) || (HOLDING_TOPICS.includes(topic) && resolverOf(topic) === null)
+    const topics = [...readable.topics().filter(topic => !isRelocated(topic)), MARKERS_TOPIC]
+    for (const { name } of tables.light.all())
+      if (liteTopicOf(name) === null) return [...topics, LIGHT_QUEUES]
+    return topics
+  }
+
+  #debtsBySettings(topic: string): Debt[] {
+    const { tables } = this.#host
+    const { reservedMs, expiredEnd, nowMs, canMove } = this.#query
+    const debt = { topic, queueId: null, group: '', hasLeft: false }
+    if (topic === MARKERS_TOPIC) {
+      // Without its marker a duplicate is stored, which is better than rejecting all sends.
+      const position = firstPinned(tables, nowMs)
+      return position === NONE ? [] : [{ ...debt, kind: 'window', position, hasLeft: !canMove }]
+    }
+    if (!keepsUnfinished(this.#settings)) return []
+    const { start } = tables.visibility(topic)
+    if (timeToLiveMs(tables.topics.get(topic)) > reservedMs)
+      return [{ ...debt, kind: 'reserveTime', position: Math.max(start, tables.firstKept(topic)) }]
+    if (this.#settings.cleanFileForcibly !== false) return []
+    const position = Math.max(start, expiredEnd, tables.firstKept(topic))
+    return [{ ...debt, kind: 'policy', position }]
+  }
+
+  #queuesOf(topic: string, debts: readonly Debt[]): QueueFacts[] {
+    const { readable, tables } = this.#host
+    const unexpired =
+      topic === MARKERS_TOPIC
+        ? NONE
+        : Math.max(this.#query.expiredEnd, tables.visibility(topic).start)
+    const byQueue = groupBy(debts, ({ queueId }) => queueId)
+    const factsOf = (queueId: number, queue: ReadableQueue | null): QueueFacts => {
+      const own = [...(byQueue.get(queueId) ?? []), ...(byQueue.get(null) ?? [])]
+      const oldest = (hasLeft: boolean): number =>
+        own.reduce((min, d) => (d.hasLeft === hasLeft ? Math.min(min, d.position) : min), NONE)
+      const start = tables.firstKept(topic, queueId)
+      // This member cannot tell yet which messages the queue has before the log.
+      const owed = queue !== null && isUnbuilt(queue) ? start : oldest(false)
+      return { topic, queue, ...marksOf(start, unexpired, oldest(true), owed) }
+    }
+    if (!isTopic(topic)) return [factsOf(0, null)]
+    return readable.queueIds(topic).flatMap(queueId => {
+      const queue = readable.findUnits(topic, queueId)
+      return queue === undefined ? [] : factsOf(queueId, queue)
+    })
+  }
+
+  async #measure(topic: string, queues: readonly QueueFacts[]) {
+    const bytes = { expired: 0, idle: 0, departed: 0, owed: 0 }
+    for (const facts of queues) {
+      const { start, expiredEnd, idleEnd, owedFrom, queue } = facts
+      // Only the files tell the size of such messages, so those in the log do not count yet.
+      if (queue === null) {
+        const isOwed = owedFrom < this.#host.tables.trim.position
+        bytes[isOwed ? 'owed' : 'idle'] = this.#host.moved.sharedBytes(topic)
+      }
+      bytes.expired += await this.bytesIn(facts, start, expiredEnd)
+      bytes.idle += await this.bytesIn(facts, expiredEnd, idleEnd)
+      bytes.departed += await this.bytesIn(facts, idleEnd, owedFrom)
+      bytes.owed += await this.bytesIn(facts, owedFrom, NONE)
+    }
+    return bytes
+  }
+}
+
+/** Returns false for the names under which messages of any topic are kept. */
+export function isTopic(name: string): boolean {
+  return name !== MARKERS_TOPIC && name !== LIGHT_QUEUES
+}
+
+function isUnbuilt({ minOffset, builtOffset = minOffset }: ReadableQueue): boolean {
+  return builtOffset > minOffset
+}
