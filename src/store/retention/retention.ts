@@ -363,7 +363,9 @@ export class Retention {
         const isTiered = tables.tiered.isOn && node().ready
         const isExpired = isTiered && (await this.tiered!.expire(manual || this.#areClocksStable))
         if (node().ready) await this.#expire(manual)
-        return isTrimmed || isExpired
+        // The operator expects the space of the messages that have just expired.
+        const isFreed = manual && node().ready && this.canMove && (await this.#freeExpired())
+        return isTrimmed || isExpired || isFreed
       } catch (error) {
         if (error instanceof NotLeaderError) return false
         throw error
@@ -377,6 +379,10 @@ export class Retention {
     if (!manual && clock.monotonicMs() < this.#expireDueMs) return
     this.#expireDueMs = clock.monotonicMs() + EXPIRE_INTERVAL_MS
     for (const table of this.#tables) await table.expire?.(tables, this.#tableLog([], manual))
+  }
+
+  async #freeExpired(): Promise<boolean> {
+    return this.#surveyMs.must === 0 && (await this.#deleteSegments(true))
   }
 
   async #deleteSegments(manual: boolean): Promise<boolean> {
@@ -570,6 +576,7 @@ export class Retention {
       firstYounger: async ageMs =>
         manual ? Number.POSITIVE_INFINITY : await this.firstYounger(ageMs),
       hide: async (topic, to, command) => {
+        this.#surveyMs.must = 0
         const range = { from: tables.firstKept(topic), early: to, to }
         return await losses.execute(command, await lossesOfTrim(this.#host, range, topic))
       },
