@@ -15,6 +15,7 @@ import { Appender } from './append/appender.ts'
 import { failureOf } from './append/failures.ts'
 import { beginDueEpoch } from './append/forkStart.ts'
 import { OffsetCommits } from './append/offsetCommits.ts'
+import { Backfill } from './backfill/backfill.ts'
 import { Checkpoints } from './checkpoint/checkpoint.ts'
 import { redactRecord } from './checkpoint/redaction.ts'
 import { DERIVED_NAMES } from './checkpoint/restore.ts'
@@ -75,6 +76,7 @@ export class OpenedStore implements StateMachine {
   readonly #machine: Machine
   readonly #checkpoints: Checkpoints
   readonly #repair: DerivedRepair
+  readonly #backfill: Backfill
   readonly #scrubber: Scrubber
   readonly #trimmer: Trimmer
   readonly #mover: Mover
@@ -234,8 +236,8 @@ export class OpenedStore implements StateMachine {
     this.#tiered =
       parts.openTieredStore?.({
         ...shared,
-        unindexed,
         checkpoints,
+        indexProblem: () => this.#backfill.problem,
         featureLevel: this.featureLevel,
         execute: (command, term) =>
           term === this.node.term
@@ -243,6 +245,7 @@ export class OpenedStore implements StateMachine {
             : Promise.reject(failureOf('notLeader', this.node.leaderId)),
         saveState: path => this.saveState(path, false, true)
       }) ?? null
+    this.#backfill = new Backfill({ ...shared, lookups, checkpoints, unindexed }, this.#tiered)
     this.writeOffs = new WriteOffs({ ...shared, lookups, checkpoints, tiered: this.#tiered })
     this.retention = new Retention(
       {
@@ -308,6 +311,7 @@ export class OpenedStore implements StateMachine {
     this.#scrubber.start()
     this.integrity.start()
     this.#tiered?.start()
+    this.#backfill.start()
   }
 
   apply(entries: Parameters<StateMachine['apply']>[0]): void {
@@ -341,8 +345,12 @@ export class OpenedStore implements StateMachine {
   }
 
   rank(): Rank {
-    const isIndexing = this.#wholeLog.indexedPosition > this.#wholeLog.startPosition
-    return this.listing + (isIndexing ? Rank.limited : 0)
+    return this.listing + (this.isIndexing ? Rank.limited : 0)
+  }
+
+  /** See `Store.isIndexing`. */
+  get isIndexing(): boolean {
+    return this.#wholeLog.isIndexing
   }
 
   isTrimming(): boolean {
@@ -412,6 +420,7 @@ export class OpenedStore implements StateMachine {
   async repairDerived(): Promise<void> {
     await this.#scrubber.verifyDerived()
     await this.#repair.idle()
+    await this.#backfill.run()
   }
 
   stop(options: StopOptions = {}): Promise<void> {
@@ -432,6 +441,7 @@ export class OpenedStore implements StateMachine {
     const integrityStopped = this.integrity.stop()
     this.writeOffs.stop()
     const retentionStopped = this.retention.stop()
+    const backfillStopped = this.#backfill.stop()
     const tieredStopped = this.#tiered?.stop()
     if (this.appender.ready) this.offsets.flush()
     this.appender.rejectAll()
@@ -443,6 +453,7 @@ export class OpenedStore implements StateMachine {
     await integrityStopped
     await this.#scrubber.stop()
     await this.#repair.stop()
+    await backfillStopped
     await this.#trimmer.stop()
     await this.#pages.stopBackfill()
     await this.sizes.stop()

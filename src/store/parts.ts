@@ -6,6 +6,7 @@
 export type { Copies } from './append/append.ts'
 export { BATCH_BYTES_TARGET, CommandBatch } from './append/batch.ts'
 export { failureOf } from './append/failures.ts'
+export type { OlderRange } from './backfill/olderMessages.ts'
 export {
   type BackupPoint,
   catalogName,
@@ -30,7 +31,6 @@ export {
 export * from './backup/sortedWindow.ts'
 export * from './backup/verify.ts'
 export { redactEntry } from './checkpoint/redaction.ts'
-export { encodeNumber } from './database/tablesCodec.ts'
 export { isEpochOffset } from './epochs/epochs.ts'
 export { feedsLightQueues } from './features/lite/lightQueue.ts'
 export type {
@@ -48,6 +48,7 @@ export { QUEUE_FILE_NAME } from './queues/queueFiles.ts'
 export type { BucketReader } from './read/wholeLog.ts'
 export { scanMessages, visitMessages } from './repair/logScan.ts'
 export { percentOf } from './repair/percent.ts'
+export { RetryingTask } from './retryingTask.ts'
 export * from './sorted/cachedMessages.ts'
 export * from './sorted/directory.ts'
 export { Pieces } from './sorted/pieces.ts'
@@ -62,6 +63,5 @@ export {
 export { lockStore } from './storeLock.ts'
 export { POINT_STATE } from './storeOwner.ts'
 export { decodeCommands, encodeCommand } from './tables/commandCodec.ts'
-export { levelDelayMs, SCHEDULE_TOPIC, tagsHash } from './tagsCode.ts'
+export { SCHEDULE_TOPIC, tagsHash } from './tagsCode.ts'
 export type { RequestCounts, TieredHost, TrimVerdict, TrimVerifier } from './tieredService.ts'
-export { writtenOff, writtenOffBefore } from './values/writtenOff.ts'

@@ -189,6 +189,11 @@ export class WritableStore {
     return this.#current.moved
   }
 
+  /** Whether this member's queues or key index still lack messages from before the log's start. */
+  get isIndexing(): boolean {
+    return this.#current.isIndexing
+  }
+
   /** Sets the meter of all writes. Returns a function that removes it. */
   setMeter(meter: Meter): () => void {
     const { events } = this.#host

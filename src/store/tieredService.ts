@@ -1,5 +1,6 @@
 /** The store's hook for `src/tiered`, which is loaded only if the broker has a bucket. */
 import type { Entry, SavedState } from '../raft/index.ts'
+import type { OlderRange } from './backfill/olderMessages.ts'
 import type { Checkpoints } from './checkpoint/checkpoint.ts'
 import type { StoreContext } from './context.ts'
 import type { FeatureLevel } from './featureLevel.ts'
@@ -9,7 +10,7 @@ import type { Command } from './tables/commands.ts'
 
 export interface TieredHost
   extends Omit<StoreContext, 'state' | 'tables'>,
-    Omit<WholeLogHost, 'bucket' | 'moved'> {
+    Omit<WholeLogHost, 'bucket' | 'moved' | 'unindexed'> {
   readonly checkpoints: Checkpoints
   readonly featureLevel: FeatureLevel
   /**
@@ -17,6 +18,8 @@ export interface TieredHost
    */
   execute(command: Command, term: number): Promise<CommandResult>
   saveState(path: string): Promise<SavedState>
+  /** Returns the reason why the last step of the backfill failed; null if it did not. */
+  indexProblem(): string | null
 }
 
 /** The status of tiered storage on this member. */
@@ -66,6 +69,8 @@ export interface TieredStore {
   readonly verifier: TrimVerifier
   /** Yields the bucket's entries in [from, to) of one segment. Rejects if it may have more. */
   copies(from: number, to: number): AsyncGenerator<Entry, void>
+  /** Returns the last range of the bucket that begins before a position, or null. */
+  rangeBefore(before: number): OlderRange | null
   start(): void
   /** Resolves when it no longer uses the store. */
   stop(): Promise<void>

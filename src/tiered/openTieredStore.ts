@@ -1,14 +1,13 @@
 import type { OpenTieredStore } from '../store/index.ts'
-import type { RequestCounts } from '../store/parts.ts'
+import { type RequestCounts, RetryingTask } from '../store/parts.ts'
 import { Auditor } from './auditor.ts'
-import { Backfill } from './backfill.ts'
 import { type Bucket, counted } from './bucket.ts'
 import { DownloadLimiter } from './downloadLimiter.ts'
+import { OlderMessages } from './olderMessages.ts'
 import { Probe } from './probe.ts'
 import { TieredReader } from './reader.ts'
 import { Remover } from './remover.ts'
 import { entryCopies } from './repair/entryCopies.ts'
-import { RetryingTask } from './retryingTask.ts'
 import { Uploader, type UploadSettings } from './uploader.ts'
 
 export interface TieredStoreOptions extends UploadSettings {
@@ -40,20 +39,20 @@ export function createTieredStoreOpener(options: TieredStoreOptions): OpenTiered
     const auditor: Auditor = new Auditor(host, bucket, () => upload.persistentProblem !== null)
     const uploader = new Uploader(host, bucket, options, { probe, auditor })
     const remover = new Remover(host, bucket)
-    const backfill = new Backfill(host, bucket)
+    const older = new OlderMessages(host, bucket)
     const retrying = (name: string, worker: { step(): Promise<boolean> }): RetryingTask =>
       new RetryingTask({ clock, logger }, name, () => worker.step())
     const upload = retrying('Upload to tiered storage', uploader)
     const removal = retrying('Removal of expired objects', remover)
-    const indexing = retrying('Indexing of tiered storage', backfill)
     const probing = retrying('Probe of the object store', probe)
     const audit = retrying('Audit of tiered storage', auditor)
     // The store may be stopped while it starts.
     let isStopped = false
-    const tasks = [probing, upload, removal, indexing, audit]
+    const tasks = [probing, upload, removal, audit]
     return {
       reader,
       verifier: auditor,
+      rangeBefore: before => older.rangeBefore(before),
       copies: (first, end) =>
         entryCopies({ tiered: tables.tiered, bucket, reader, auditor }, { first, end }),
       get status() {
@@ -61,7 +60,7 @@ export function createTieredStoreOpener(options: TieredStoreOptions): OpenTiered
           behindMs: uploader.behindMs,
           uploadProblem: upload.problem,
           removalProblem: removal.problem,
-          indexProblem: indexing.problem,
+          indexProblem: host.indexProblem(),
           readProblem: reader.problem ?? auditor.problem,
           probeProblem: probing.persistentProblem,
           lostObjects: auditor.lostObjects,
@@ -75,7 +74,6 @@ export function createTieredStoreOpener(options: TieredStoreOptions): OpenTiered
         isStopped = true
         untrack()
         const stopped = tasks.map(task => task.stop())
-        backfill.stop()
         bucket.close()
         await Promise.all(stopped)
       }

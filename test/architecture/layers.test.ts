@@ -28,6 +28,7 @@ const MODULES = {
       'keyHash.ts',
       'messageInput.ts',
       'payer.ts',
+      'retryingTask.ts',
       'storeClock.ts',
       'storedMessageView.ts',
       'tagsCode.ts'
@@ -37,7 +38,8 @@ const MODULES = {
       ...['queues', 'keys', 'pages', 'sorted'],
       ...['values', 'metadata', 'epochs', 'locks', 'moved'],
       ...['tables', 'applied.ts', 'listeners.ts', 'featureLevel.ts'],
-      ...['read', 'append', 'machine.ts', 'context.ts', 'checkpoint', 'repair', 'tieredService.ts'],
+      ...['read', 'append', 'machine.ts', 'context.ts', 'checkpoint', 'repair'],
+      ...['backfill', 'tieredService.ts'],
       ...['retention', 'runtime.ts'],
       ...['options.ts', 'storeParts.ts', 'openedStore.ts', 'store.ts', 'openStore.ts'],
       ...['offline', 'backup']

@@ -50,6 +50,7 @@ t.test('a dump of several blocks is loaded in batches, of which the last is sync
   const values: Buffer[] = []
   for await (const block of state.entries(FIRST_KEY, LAST_KEY))
     values.push(...block.map(([, value]) => value))
+  t.equal(Number(values.shift()!.readBigInt64BE()), INSTALL.firstPosition, 'to be backfilled')
   const { appliedIndex, queuesIndex, syncedIndex, indexedIndex } = JSON.parse(String(values[0]))
   t.strictSame([appliedIndex, queuesIndex, syncedIndex, indexedIndex], [9, 3, 3, 3])
   t.ok(records.every(({ value }, at) => value.equals(values[at + 1]!)))

@@ -22,9 +22,10 @@ export const storeCodes: LogCodes = {
   },
   LMQ2004: {
     level: 'warn',
-    summary: 'A background task of tiered storage failed at least twice in a row.',
+    summary:
+      'A background task of tiered storage, or the indexing of moved messages, failed at least twice in a row.',
     remedy:
-      "It is retried with backoff. Read `reason`, and check the object store's availability, endpoint and credentials."
+      "It is retried with backoff. Read `reason`. For tiered storage, check the object store's availability, endpoint and credentials. For moved messages, see LMQ2085."
   },
   LMQ2005: {
     level: 'error',

@@ -11,8 +11,8 @@
  *
  * The snapshot's manifest contains its CRC. Queues and key index are omitted: the receiver builds
  * them from the log's segments, which it receives anyway. Only the end of each queue is included,
- * so that a queue whose messages are all trimmed continues there. With tiered storage its start is
- * used too: the receiver builds the units before its log from the bucket.
+ * so that a queue whose messages are all trimmed continues there. Its start is used too: the
+ * receiver builds the units before its log from the moved messages and the bucket.
  */
 
 import { crc32 } from 'node:zlib'
@@ -143,12 +143,12 @@ export async function loadState(
     let changes: KeyValueChange[] = []
     let bytes = 0
     let meta: MetaRecord | null = null
-    // The meta record comes before those of queues.
-    const lacksTiered = (): boolean => meta?.history === true && install.firstPosition > 0
+    // The state may be older than the log's start, so it does not show whether messages were moved.
+    const lacksOlder = install.firstPosition > 0
     for await (const { key, value } of recordsOf(file)) {
       const kind = String.fromCharCode(key[0]!)
       if (kind === RecordKind.meta) meta = decodeMeta(value)
-      else if (kind === RecordKind.queue) changes.push(endOfQueue(key, value, lacksTiered()))
+      else if (kind === RecordKind.queue) changes.push(endOfQueue(key, value, lacksOlder))
       else changes.push({ key, value })
       bytes += key.length + value.length
       if (changes.length < BATCH_RECORDS && bytes < BLOCK_BYTES) continue
@@ -159,11 +159,8 @@ export async function loadState(
     if (meta?.appliedIndex !== install.index)
       throw new Error(`${file.path} is not the state of snapshot ${install.snapshotId}`)
     const before = install.firstIndex - 1
-    if (lacksTiered())
-      changes.push(
-        encodeNumber('keysSaved', before),
-        encodeNumber('unindexed', install.firstPosition)
-      )
+    if (lacksOlder) changes.push(encodeNumber('unindexed', install.firstPosition))
+    if (lacksOlder && meta.history) changes.push(encodeNumber('keysSaved', before))
     changes.push(
       encodeMeta({
         ...meta,
@@ -184,7 +181,7 @@ export async function loadState(
  * Returns the record of a queue that is still empty here. Its first message in the log determines
  * where it starts (machine.ts).
  */
-function endOfQueue(key: Buffer, value: Buffer, lacksTiered: boolean): KeyValueChange {
+function endOfQueue(key: Buffer, value: Buffer, lacksOlder: boolean): KeyValueChange {
   const { topic, queueId, minOffset, maxOffset, lacksFrom = minOffset } = decodeQueue(key, value)
   return encodeQueue({
     topic,
@@ -196,7 +193,7 @@ function endOfQueue(key: Buffer, value: Buffer, lacksTiered: boolean): KeyValueC
     syncedCrc: 0,
     // The start of the block in which the queue continues is not on this node.
     checkedFrom: maxOffset,
-    lacksFrom: lacksTiered ? Math.min(lacksFrom, minOffset) : -1
+    lacksFrom: lacksOlder ? Math.min(lacksFrom, minOffset) : -1
   })
 }
 

@@ -149,10 +149,12 @@ export class MovedFile implements SegmentRange {
     return blocks
   }
 
-  /** Visits all messages in log order. It has one window in memory at a time. */
-  async scan(visitor: MovedVisitor): Promise<void> {
+  /** Visits the messages in [from, until) in log order. It has one window in memory at a time. */
+  async scan(visitor: MovedVisitor, from = this.first, until = this.end): Promise<void> {
     const view = new StoredMessageView()
-    for (const window of (await this.contents()).windows) {
+    const { windows } = await this.contents()
+    for (const [at, window] of windows.entries()) {
+      if (window[0] >= until || (windows[at + 1]?.[0] ?? this.end) <= from) continue
       const directory = await this.directory(window)
       const rows = await this.rows(window, directory)
       const sorted = await this.#allBlocks(window, directory)
@@ -161,7 +163,7 @@ export class MovedFile implements SegmentRange {
         const problem = view.read(sorted, rows.readUInt32BE(row + 4), sorted.length)
         this.#assert(problem === null, 'message')
         bytes += view.size
-        visitor.message(view)
+        if (view.physicalOffset >= from && view.physicalOffset < until) visitor.message(view)
         if (bytes < STEP_BYTES && row + ROW_BYTES < rows.length) continue
         await visitor.pause(bytes)
         bytes = 0

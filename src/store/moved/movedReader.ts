@@ -12,8 +12,9 @@ import {
   type QueueSlice
 } from '../sorted/cachedMessages.ts'
 import type { Directory } from '../sorted/directory.ts'
-import type { MovedFile } from './movedFile.ts'
+import type { MovedFile, MovedVisitor } from './movedFile.ts'
 import type { MovedFiles } from './movedFiles.ts'
+import { scanSegment } from './movedScan.ts'
 
 /** The cache holds the read-ahead of this many queues. */
 const READ_AHEAD_QUEUES = 256
@@ -93,6 +94,16 @@ export class MovedReader {
     if (slice === null) return null
     // A view would retain all blocks of its read.
     return Buffer.from(bytesAt(slice, position, getUint32(bytesAt(slice, position, 4), 0)))
+  }
+
+  /**
+   * Visits the messages in [from, until) of the moved segment with `from`, bypassing the cache.
+   * Resolves to the end of that segment. Rejects with MovedDamagedError.
+   */
+  async scan(from: number, until: number, visitor: MovedVisitor): Promise<number> {
+    const segment = this.segmentAt(from)!
+    await scanSegment(this.#host.movedFiles, segment, visitor, { first: from, end: until })
+    return segment.end
   }
 
   async #sliceAt(position: number, readsAhead: boolean): Promise<QueueSlice | null> {

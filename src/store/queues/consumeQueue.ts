@@ -78,8 +78,8 @@ export class ConsumeQueue implements Arrival {
   /** Units below this offset have no checksums, because they were never on this node. */
   checkedFrom = 0
   /**
-   * The units from here to `minOffset` are in tiered storage and have yet to be built on this node
-   * (tiered/backfill.ts); -1 if there are none.
+   * The units from here to `minOffset` precede the log and have yet to be built on this node
+   * (backfill/backfill.ts); -1 if there are none.
    */
   lacksFrom = -1
   /** The record in the state database is out of date. */

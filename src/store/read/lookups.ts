@@ -310,10 +310,17 @@ export class Lookups {
     return low
   }
 
-  /** As `offsetAt`; 0 if there is no such queue. */
+  /**
+   * As `offsetAt`; 0 if there is no such queue. Rejects if the position is among moved messages
+   * whose units are not built yet, because callers would skip those.
+   */
   async offsetByPosition(topic: string, queueId: number, position: number): Promise<number> {
-    const queue = this.#host.readable.find(topic, queueId)
-    return queue === undefined ? 0 : await this.offsetAt(queue, position)
+    const { readable, tables } = this.#host
+    const queue = readable.find(topic, queueId)
+    if (queue === undefined) return 0
+    if (isUnbuilt(queue, queue.minOffset) && position < (tables.kept.segments.at(-1)?.end ?? 0))
+      throw new Error(NOT_INDEXED)
+    return await this.offsetAt(queue, position)
   }
 
   /**
@@ -359,7 +366,8 @@ export class Lookups {
   ): Promise<number> {
     const { readable, whole, tables } = this.#host
     const queue = readable.find(topic, queueId)
-    if (isUnbuilt(queue, offset)) return tables.tiered.estimateStoreTime(0)
+    if (isUnbuilt(queue, offset))
+      return tables.kept.segments[0]?.storeMs ?? tables.tiered.estimateStoreTime(0)
     const unit = queue === undefined ? null : await this.unitOf(queue, offset)
     if (unit === null) return -1
     const at = unit.physicalOffset
@@ -413,7 +421,7 @@ export class Lookups {
     const { trim, tiered, kept } = this.#host.tables
     const isInBucket = this.#host.tables.keptFrom(0) < trim.position
     if (isInBucket && kept.segments.length === 0) return tiered.estimateStoreTime(0)
-    const decision = `${trim.position} ${kept.version}`
+    const decision = `${trim.position} ${kept.version} ${this.#host.whole.isIndexing}`
     if (this.#earliest.timeMs < 0 || this.#earliest.decision !== decision)
       this.#earliest = { decision, timeMs: await this.#earliestTime() }
     return this.#earliest.timeMs
@@ -461,7 +469,7 @@ export class Lookups {
   /** Returns bounds for `offsetByTime`, so that it reads at most one segment from the bucket. */
   async #offsetsNear(queue: ReadableQueue, fromMs: number): Promise<[low: number, high: number]> {
     const { tables, whole } = this.#host
-    if (!tables.tiered.isOn) return [queue.minOffset, queue.maxOffset]
+    if (!tables.tiered.isOn) return [await this.#firstCandidate(queue, fromMs), queue.maxOffset]
     const [from, to] = tables.tiered.rangeOfTime(tables.trim.position, fromMs)
     if (from < whole.indexedPosition && isUnbuilt(queue, queue.minOffset))
       throw new Error(NOT_INDEXED)
@@ -471,6 +479,15 @@ export class Lookups {
       isFirst ? queue.minOffset : await this.offsetAt(queue, from),
       await this.offsetAt(queue, to)
     ]
+  }
+
+  /** Returns where a search by time begins. Rejects if it needs units that are not built yet. */
+  async #firstCandidate(queue: ReadableQueue, fromMs: number): Promise<number> {
+    const { minOffset, builtOffset = minOffset } = queue
+    if (builtOffset === minOffset) return minOffset
+    const { segments } = this.#host.tables.kept
+    if (segments.every(({ storeMs }) => storeMs >= 0 && storeMs < fromMs)) return builtOffset
+    throw new Error(NOT_INDEXED)
   }
 
   /**
@@ -601,7 +618,7 @@ function offsetAfter({ gaps = NO_GAPS }: ReadableQueue, offset: number, messages
   return gaps.advance(offset, messages)
 }
 
-/** Whether the unit exists, but is still to be built from the bucket on this member. */
+/** Whether the unit exists, but is still to be built on this member. */
 function isUnbuilt(queue: ReadableQueue | undefined, offset: number): boolean {
   return queue !== undefined && offset >= queue.minOffset && offset < (queue.builtOffset ?? 0)
 }

@@ -11,8 +11,8 @@ import { QueuePositions } from './queuePositions.ts'
 export type { ReadableQueue }
 
 /**
- * A queue whose oldest units are still being built from the bucket. It must not report to readers
- * that their messages were deleted.
+ * A queue whose oldest units are still being built (backfill/backfill.ts). It must not report to
+ * readers that their messages were deleted.
  */
 class BackfillingQueue implements ReadableQueue {
   readonly queue: ConsumeQueue
@@ -55,7 +55,7 @@ class BackfillingQueue implements ReadableQueue {
   }
 }
 
-export const NOT_INDEXED = 'this member is still indexing tiered storage'
+export const NOT_INDEXED = 'this member is still indexing older messages'
 
 /** Finds queues of both kinds, and their units. */
 export class ReadableQueues extends QueuePositions {
@@ -85,11 +85,11 @@ export class ReadableQueues extends QueuePositions {
 
   /** As `find`, but by unit numbers instead of offsets (offsetGaps.ts). */
   findUnits(topic: string, queueId: number): ReadableQueue | undefined {
-    const { light, tiered } = this.#tables
+    const { light, tiered, kept } = this.#tables
     if (!light.has(topic)) {
       const queue = this.#queues.find(topic, queueId)
-      const isWhole = !tiered.isOn || queue === undefined || queue.lacksFrom < 0
-      return isWhole ? queue : new BackfillingQueue(queue)
+      if (queue === undefined || queue.lacksFrom < 0) return queue
+      return tiered.isOn || kept.segments.length > 0 ? new BackfillingQueue(queue) : queue
     }
     return queueId === 0 ? light.readable(topic, this.#state) : undefined
   }

@@ -5,6 +5,7 @@
 
 import type { Entry, LogReader } from '../../raft/index.ts'
 import { firstEndingAfter } from '../metadata/moved.ts'
+import type { MovedVisitor } from '../moved/movedFile.ts'
 import type { MovedReader } from '../moved/movedReader.ts'
 import type { LogRanges, PageReader } from '../pages/pageReader.ts'
 import type { StoreTables } from '../tables/tables.ts'
@@ -42,8 +43,8 @@ export interface WholeLogHost {
   readonly pageReader: PageReader
   readonly moved: MovedReader
   /**
-   * Position before which this member's queues and key index do not cover tiered storage; 0 if they
-   * are complete.
+   * Position before which this member's queues do not cover the moved messages and tiered storage,
+   * nor its key index the latter; 0 if they are complete.
    */
   readonly unindexed: { before: number }
   log(): LogReader
@@ -69,7 +70,14 @@ export class WholeLog implements MessageLog {
     return this.#inLogFrom(0)
   }
 
-  /** First position from which this member's queues and key index have all messages. */
+  /** Whether this member's queues still lack moved messages, or some in tiered storage. */
+  get isIndexing(): boolean {
+    const { tables, unindexed } = this.#host
+    const movedFrom = tables.kept.segments[0]?.first ?? Number.POSITIVE_INFINITY
+    return unindexed.before > movedFrom || this.indexedPosition > this.startPosition
+  }
+
+  /** First position from `startPosition` on from which queues and key index have all messages. */
   get indexedPosition(): number {
     const { tables, unindexed } = this.#host
     return Math.max(this.startPosition, tables.tiered.isOn ? unindexed.before : 0)
@@ -221,6 +229,11 @@ export class WholeLog implements MessageLog {
   /** See `MovedReader.message`. */
   movedMessage(position: number): Promise<Buffer | null> {
     return this.#host.moved.message(position)
+  }
+
+  /** See `MovedReader.scan`. */
+  scanMoved(from: number, until: number, visitor: MovedVisitor): Promise<number> {
+    return this.#host.moved.scan(from, until, visitor)
   }
 
   /** See `BucketReader`. */

@@ -1,5 +1,6 @@
-/** Reads the messages of a part of the log, to rebuild derived data. */
+/** Reads the messages of a part of the log, wherever they are, to rebuild derived data. */
 import { ENTRY_HEADER_BYTES, type Entry, EntryKind, type LogReader } from '../../raft/index.ts'
+import { MovedDamagedError } from '../moved/movedFile.ts'
 import type { WholeLog } from '../read/wholeLog.ts'
 import { StoredMessageView } from '../storedMessageView.ts'
 import { FLAG_COMMANDS_TRAILER, trailerStart } from '../tables/commandCodec.ts'
@@ -14,7 +15,7 @@ export interface ScanRange {
 }
 
 export interface ScanVisitor {
-  /** `message` is refilled for each call. Its properties are not scanned. */
+  /** `message` is refilled for each call. Its properties are not scanned. A moved one has index 0. */
   message(message: StoredMessageView, entryIndex: number): void
   /** Called after each chunk of the log with its size. Returns whether to continue. */
   chunkDone(bytes: number): Promise<boolean>
@@ -38,6 +39,7 @@ export async function scanMessages(
   let stored: { readonly until: number; readonly chunks: AsyncIterator<readonly Entry[]> } | null =
     null
   for (;;) {
+    if (position < log.startPosition) position = await scanMoved(whole, position, range, visitor)
     if (whole.keptFrom(position) >= endPosition) return
     let entries: readonly Entry[]
     try {
@@ -71,6 +73,38 @@ export async function scanMessages(
     if (entries.length === 0) return
     if (!(await visitor.chunkDone(bytes))) return
   }
+}
+
+/**
+ * Visits the moved messages from a position on. Resolves to where the log or the bucket continues,
+ * or to the range's end if the visitor has ended the scan.
+ */
+async function scanMoved(
+  whole: WholeLog,
+  from: number,
+  { endPosition }: ScanRange,
+  visitor: ScanVisitor
+): Promise<number> {
+  let position = whole.keptFrom(from)
+  const message = (view: StoredMessageView): void => {
+    if (view.physicalOffset < position) return
+    position = view.physicalOffset + view.size
+    visitor.message(view, 0)
+  }
+  const pause = async (bytes: number): Promise<void> => {
+    if (position < endPosition && !(await visitor.chunkDone(bytes))) position = endPosition
+  }
+  while (position < endPosition && whole.isMoved(position)) {
+    try {
+      const end = await whole.scanMoved(position, endPosition, { message, pause })
+      position = Math.max(position, end)
+    } catch (error) {
+      if (!(error instanceof MovedDamagedError)) throw error
+      await visitor.readFailed(error)
+    }
+    position = whole.keptFrom(position)
+  }
+  return position
 }
 
 /** Refills `view` with each message of an entry of messages, and calls `visit`. */

@@ -60,11 +60,12 @@ export class QueueRepair {
 
   /** Returns jobs for these blocks. Blocks that are not needed any more are reported as done. */
   async jobs(blocks: Iterable<readonly [ConsumeQueue, readonly number[]]>): Promise<Job[]> {
-    const { files, whole } = this.#host
+    const { files } = this.#host
     const { geometry } = files.checks
-    const trimPosition = await this.#pendingTrim()
+    const pendingTrim = await this.#pendingTrim()
     const jobs: Job[] = []
     for (const [queue, firsts] of blocks) {
+      const [startPosition, trimPosition] = this.#startOf(queue, pendingTrim)
       for (const first of firsts) {
         const end = Math.min(geometry.blockEnd(first), queue.flushedOffset)
         if (queue.removed || end <= queue.minOffset || end <= first) {
@@ -85,7 +86,7 @@ export class QueueRepair {
           units,
           bytes: Buffer.alloc(units * UNIT_BYTES),
           found: new Uint8Array(units),
-          fromPosition: Math.max(fromPosition, whole.indexedPosition, trimPosition),
+          fromPosition: Math.max(fromPosition, startPosition),
           endPosition: await this.#positionAfter(queue, end),
           missing: units - Math.max(0, queue.minOffset - first),
           refuted: false,
@@ -95,6 +96,21 @@ export class QueueRepair {
       }
     }
     return withKnownEnds(jobs)
+  }
+
+  /**
+   * Returns the position before which no unit of the queue needs a message, and that of a trim
+   * which its min offset may not have followed yet, or 0.
+   */
+  #startOf({ topic, queueId }: ConsumeQueue, pendingTrim: number): [start: number, trim: number] {
+    const { tables, whole, movedFiles } = this.#host
+    const kept = tables.firstKept(topic, queueId)
+    const start = Math.max(whole.indexedPosition, pendingTrim)
+    if (tables.compacted.has(topic)) return [start, pendingTrim]
+    if (kept < tables.keptFrom(0)) return [kept, kept]
+    // The queue may have ceased to keep its moved messages, and the trimmer cannot advance it
+    // through a damaged block.
+    return [start, movedFiles.all.length > 0 ? start : pendingTrim]
   }
 
   /**

@@ -143,7 +143,8 @@ export class WriteOffs {
   async plan(lost: readonly LostRange[]): Promise<WriteOffPlan> {
     const { node, tables, queues, readable, lookups, storeClock } = this.#host
     const before = writtenOff(tables)
-    const start = tables.keptFrom(0)
+    // A rebuild of queues needs the ranges that explain holes among moved messages.
+    const start = Math.min(tables.keptFrom(0), tables.kept.segments[0]?.first ?? Infinity)
     // The key of a compacted topic refers to its lost message until it gets a new one.
     const ranges = before.ranges.filter(({ to }) => to > start || tables.compacted.isUsed)
     const ends = before.ends.filter(([, , , position]) => position >= start)

@@ -583,7 +583,7 @@ export const MUTANTS: readonly Mutant[] = [
     'a member with a snapshot takes the start of its log for the start of its queues',
     'test',
     'store/checkpoint/stateDump.js',
-    'lacksTiered ? Math.min(lacksFrom, minOffset) : -1',
+    'lacksOlder ? Math.min(lacksFrom, minOffset) : -1',
     '-1',
     { test: 'tiered/reading.test.js' }
   ),

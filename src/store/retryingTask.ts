@@ -21,12 +21,16 @@ export class RetryingTask {
   readonly #task: PeriodicTask
   readonly #throttle: LogThrottle
   #failures = 0
+  #hasMore = false
 
-  /** `name` appears in log lines. `step` resolves to whether more work is due immediately. */
+  /**
+   * `name` appears in log lines. `step` resolves to whether more work is due immediately, or to
+   * null if none is before the next `start`.
+   */
   constructor(
     { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
     name: string,
-    step: () => Promise<boolean>
+    step: () => Promise<boolean | null>
   ) {
     this.#logger = logger
     this.#name = name
@@ -48,19 +52,28 @@ export class RetryingTask {
     this.#task.after(0)
   }
 
+  /** Runs steps until one fails, or leaves no work that is due. */
+  async drain(): Promise<void> {
+    do await this.#task.run()
+    while (this.#hasMore)
+  }
+
   /** Resolves when the current step has ended. */
   stop(): Promise<void> {
     return this.#task.stop()
   }
 
-  #succeeded(hasMore: boolean): number {
+  #succeeded(hasMore: boolean | null): number | undefined {
     if (this.#throttle.reset()) this.#logger.info(`${this.#name} has recovered`)
     this.problem = null
     this.#failures = 0
+    this.#hasMore = hasMore === true
+    if (hasMore === null) return undefined
     return hasMore ? 0 : IDLE_MS
   }
 
   #failed(error: unknown): number | undefined {
+    this.#hasMore = false
     if (!this.#task.isScheduled) return undefined
     this.problem = reasonOf(error)
     this.#failures += 1
