@@ -10,6 +10,7 @@ export { ifDamaged, UnusableLogError } from './log/errors.ts'
 export type { SegmentInfo, VerifiedRange } from './log/index.ts'
 export {
   BLANK_HEADER_BYTES,
+  type CopiedFile,
   type CopiedSegment,
   causeOfFailure,
   decodeEntry,
@@ -33,10 +34,15 @@ export {
   isShortage,
   type Manifest,
   type MissingPart,
+  MOVED_NAME,
+  type MovedListing,
   manifestBytes,
+  movedNameOf,
+  movedPartName,
   type PendingInstall,
   pendingInstall,
-  STATE_NAME
+  STATE_NAME,
+  withMovedFiles
 } from './log/index.ts'
 export {
   inspectLog,
@@ -60,6 +66,8 @@ export type {
   MemberStatus,
   Membership,
   MembershipChange,
+  MovedFileSource,
+  MovedPart,
   PeerGuard,
   Proposal,
   ProposalSource,

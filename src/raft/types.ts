@@ -17,6 +17,7 @@ import type {
   EntryKind,
   LostEntries,
   Manifest,
+  MovedListing,
   SegmentInfo,
   VerifiedRange
 } from './log/index.ts'
@@ -97,6 +98,34 @@ export interface StateMachine {
   derivedBytes?(): Promise<number>
   /** Replies of other members were handled: `copies` may have changed. */
   repliesHandled?(): void
+}
+
+/**
+ * The files in the node's directory `moved`, which the state machine writes before it trims their
+ * segments (R-S5).
+ */
+export interface MovedFileSource {
+  /** Describes the files that end at or before a position. Rejects with the disk's error. */
+  list(position: number): Promise<MovedListing>
+  /**
+   * Resolves to at least one byte of the part, and to the size of its file. Resolves to null if
+   * the file is missing, damaged, or not the requested one.
+   */
+  read(part: MovedPart): Promise<{ readonly bytes: Buffer; readonly fileBytes: number } | null>
+  /** Reads a whole file, so that its damage becomes known. */
+  verify(name: string): Promise<void>
+  /** Resolves once no file will be created or replaced any more, until the node is reopened. */
+  freeze(): Promise<void>
+}
+
+export interface MovedPart {
+  readonly name: string
+  readonly offset: number
+  readonly length: number
+  /** As in `CopiedFile`. Default: any file of this name. */
+  readonly crc?: number
+  /** Whether a file that is known to be damaged is read too. Default false. */
+  readonly mayBeDamaged?: boolean
 }
 
 export interface SavedState {
@@ -200,6 +229,8 @@ export interface RaftOptions {
    * 64 MiB.
    */
   snapshotBytesPerSecond?: number
+  /** Default: the node keeps nothing of the segments that it has trimmed. */
+  movedSource?: MovedFileSource
   /**
    * The node has closed itself because a snapshot replaces its log (R-S): load the state that
    * `pendingInstall` names, or discard the state if `finishDiscard` says so (R-S2), then open the
@@ -380,7 +411,8 @@ export interface RaftNode extends GroupAdmin {
   readForBackup(range: FileRange): Promise<Buffer | null>
   /**
    * Describes the log up to a state that the caller has saved and copies itself. Does not block
-   * trimming. Rejects with an explanation if the log cannot be described.
+   * trimming, and lists no files of moved messages. Rejects with an explanation if the log cannot
+   * be described.
    */
   manifestOf(snapshotId: string, state: SavedState): Promise<Manifest>
   /**

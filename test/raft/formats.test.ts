@@ -159,7 +159,14 @@ testFormat('a pong', {
 })
 
 testFormat("a range of a snapshot's file", {
-  values: fc.record({ offset: uint53, crc: uint32, snapshotId: text, name: text, gone: bool }),
+  values: fc.record({
+    offset: uint53,
+    crc: uint32,
+    snapshotId: text,
+    name: text,
+    gone: bool,
+    fileBytes: uint53
+  }),
   fits: hasShortTexts,
   error: WireError,
   roundTrip: reply => fileRangeReplyCodec.decode(Buffer.from(fileRangeReplyCodec.encode(reply)))

@@ -31,15 +31,10 @@ export {
 export { openLog, UNITS_PER_INDEX_FILE } from './recovery/open.ts'
 export { type LostEntries, locationOfFault } from './repair/lostEntries.ts'
 export { causeOfFailure, FREE_INODES_MIN, isShortage } from './shortage.ts'
-export {
-  COPY_NAME,
-  CopyDamagedError,
-  LogCopy,
-  type MissingPart,
-  removeCopy,
-  STATE_NAME
-} from './snapshots/copy.ts'
+export { LogCopy, removeCopy, STATE_NAME, surveyMoved } from './snapshots/copy.ts'
+export { COPY_NAME, CopyDamagedError, type MissingPart } from './snapshots/copyFiles.ts'
 export * from './snapshots/manifest.ts'
+export { MOVED_NAME, movedNameOf, movedPartName } from './snapshots/movedCopy.ts'
 export {
   discardBefore,
   finishDiscard,

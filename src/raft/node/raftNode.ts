@@ -483,6 +483,7 @@ export class Node implements RaftNode {
     // Entries that found no space were never acknowledged.
     const keepsRest = continues && log.writtenIndex >= start.index
     const options = this.#switchOptions(manifest)
+    await this.#options.movedSource?.freeze()
     await discardBefore(options, manifest, keepsRest)
     // The store needs free space to lock its directory again, so this cannot wait for its opening.
     await finishDiscard(options.disk, options.clock, options.directory)

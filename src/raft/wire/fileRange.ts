@@ -6,7 +6,7 @@ import { codec, type MessageOf } from './codec.ts'
  */
 const fileRangeTable = {
   snapshotId: ['string', 1],
-  /** Name of a segment or of the derived state. */
+  /** Name of a segment, of the derived state, or of a file of moved messages. */
   name: ['string', 2],
   offset: ['uint64', 3],
   length: ['uint64', 4]
@@ -22,7 +22,9 @@ const fileRangeReplyTable = {
   snapshotId: ['string', 4],
   name: ['string', 5],
   /** The sender no longer keeps this snapshot. */
-  gone: ['bool', 6]
+  gone: ['bool', 6],
+  /** Size of a file of moved messages; 0 for other files. */
+  fileBytes: ['uint64', 7]
 } as const
 
 export type FileRangeReply = MessageOf<typeof fileRangeReplyTable>

@@ -1,16 +1,29 @@
 /** The files of moved messages on this member's disk. */
 import { dirname, join } from 'node:path'
 import { type Disk, type DiskFile, type Logger, Mutex } from '../../platform/index.ts'
+import { MOVED_NAME } from '../../raft/index.ts'
 import { firstEndingAfter, rangeAt, type SegmentRange } from '../metadata/moved.ts'
 import { FileCache } from '../queues/fileCache.ts'
-import { MovedDamagedError, MovedFile, movedFileName, parseMovedName } from './movedFile.ts'
+import {
+  MovedDamagedError,
+  MovedFile,
+  type MovedVisitor,
+  movedFileName,
+  parseMovedName
+} from './movedFile.ts'
 
 /** Relative to the store's directory. The files belong to the log: nothing can rebuild them. */
-export const MOVED_DIRECTORY: string = join('raft', 'moved')
+export const MOVED_DIRECTORY: string = join('raft', MOVED_NAME)
 const OPEN_FILES_MAX = 16
 const UNFINISHED = '.unfinished'
 /** A read that fails with one of these codes would fail again, unlike one without descriptors. */
 const DAMAGE_CODES: ReadonlySet<string | undefined> = new Set(['ENOENT', 'EIO'])
+
+/** Ignores damage that `MovedFiles.use` has reported, and that a repair will remove. */
+export function ifMovedDamaged(error: unknown): null {
+  if (error instanceof MovedDamagedError) return null
+  throw error
+}
 
 export class MovedFiles {
   /** Called when a file is first found to be damaged. */
@@ -23,6 +36,7 @@ export class MovedFiles {
   readonly #renaming = new Mutex()
   readonly #files: MovedFile[] = []
   readonly #damaged = new WeakSet<MovedFile>()
+  #isFrozen = false
 
   /** `directory`: the store's. */
   constructor(disk: Disk, directory: string, logger: Logger) {
@@ -48,6 +62,12 @@ export class MovedFiles {
 
   close(): Promise<void> {
     return this.#handles.closeAll()
+  }
+
+  /** Makes all writes reject that have not replaced their file yet. */
+  async freeze(): Promise<void> {
+    this.#isFrozen = true
+    await this.#renaming.settled()
   }
 
   at(position: number): MovedFile | undefined {
@@ -78,6 +98,22 @@ export class MovedFiles {
   }
 
   /**
+   * Resolves to unverified bytes of a file. Rejects with MovedDamagedError if it is too short, or
+   * if it was replaced, so call it within `use`.
+   */
+  async bytesOf(file: MovedFile, at: number, length: number): Promise<Buffer> {
+    const bytes = at < 0 ? null : await this.#read(file, at, length)
+    await this.#renaming.settled()
+    if (bytes?.length === length && this.at(file.first) === file) return bytes
+    throw new MovedDamagedError(file, 'has a damaged length')
+  }
+
+  /** Reads a whole file, and resolves to whether it is intact. Damage is reported as by `use`. */
+  async verify(segment: SegmentRange, pause?: MovedVisitor['pause']): Promise<boolean> {
+    return (await this.use(segment, file => file.verify(pause)).catch(ifMovedDamaged)) !== null
+  }
+
+  /**
    * Creates or replaces the file of a segment, durably. `fill` writes its bytes; if that rejects,
    * the old file stays. Only one call for a segment may run at a time.
    */
@@ -90,6 +126,7 @@ export class MovedFiles {
     try {
       const written = this.#fileOf(segment, await this.#fill(unfinished, fill))
       await this.#renaming.run(async () => {
+        if (this.#isFrozen) throw new Error('the store is shutting down')
         await disk.rename(unfinished, path)
         await this.#handles.drop(path)
         this.#set(segment, [written])
@@ -133,18 +170,20 @@ export class MovedFiles {
   }
 
   #fileOf(segment: SegmentRange, bytes: number): MovedFile {
-    const path = this.#pathOf(segment)
-    return new MovedFile(segment, bytes, async (at, length) => {
-      const target = Buffer.allocUnsafeSlow(length)
-      try {
-        const read = await this.#handles.use(path, false, file => file.read(target, 0, length, at))
-        return target.subarray(0, read)
-      } catch (error) {
-        const { code } = error as NodeJS.ErrnoException
-        if (!DAMAGE_CODES.has(code)) throw error
-        throw new MovedDamagedError(segment, `cannot be read (${code})`, { cause: error })
-      }
-    })
+    return new MovedFile(segment, bytes, (at, length) => this.#read(segment, at, length))
+  }
+
+  async #read(segment: SegmentRange, at: number, length: number): Promise<Buffer> {
+    const target = Buffer.allocUnsafeSlow(length)
+    try {
+      const path = this.#pathOf(segment)
+      const read = await this.#handles.use(path, false, file => file.read(target, 0, length, at))
+      return target.subarray(0, read)
+    } catch (error) {
+      const { code } = error as NodeJS.ErrnoException
+      if (!DAMAGE_CODES.has(code)) throw error
+      throw new MovedDamagedError(segment, `cannot be read (${code})`, { cause: error })
+    }
   }
 
   #reportDamage(file: MovedFile, { message }: MovedDamagedError): void {

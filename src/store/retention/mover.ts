@@ -7,7 +7,8 @@ import { bufferLimit, endOfTick } from '../../platform/index.ts'
 import type { StoreContext } from '../context.ts'
 import { KeptMessages, LIGHT_QUEUES, rangeAt, type SegmentRange } from '../metadata/moved.ts'
 import { KeptFilter, keptBytesOf } from '../moved/keptFilter.ts'
-import { MovedDamagedError, type MovedFile, type MovedVisitor } from '../moved/movedFile.ts'
+import type { MovedFile, MovedVisitor } from '../moved/movedFile.ts'
+import { ifMovedDamaged } from '../moved/movedFiles.ts'
 import { MovedWriter } from '../moved/movedWriter.ts'
 import { scanMessages } from '../repair/logScan.ts'
 import { MARKERS_TOPIC } from '../storedMessageView.ts'
@@ -236,10 +237,4 @@ function changedRange(before: KeptMessages, after: KeptMessages): [from: number,
     }
   }
   return [from, to]
-}
-
-/** `MovedFiles.use` has reported the damage, and a repair replaces the file. */
-function ifMovedDamaged(error: unknown): null {
-  if (error instanceof MovedDamagedError) return null
-  throw error
 }

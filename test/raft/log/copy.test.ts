@@ -296,6 +296,7 @@ t.test('a manifest that contradicts itself, or is damaged, is none', async t => 
     { ...manifest, segments: [] },
     { ...manifest, stateBytes: -1 },
     { ...manifest, version: 2 },
+    { ...manifest, version: 3 },
     { ...manifest, snapshotId: 1 },
     { ...manifest, headerCrc: manifest.headerCrc + 1 },
     { ...manifest, configuration: {} },

@@ -19,6 +19,7 @@ import { fileName, fileNumber, joinPath } from '../names.ts'
 import { RUN_FAULTS_MAX } from '../repair/verify.ts'
 import { Segment, Segments, SPARE_NAME } from '../segments.ts'
 import { removeCopy } from '../snapshots/copy.ts'
+import { MOVED_NAME } from '../snapshots/movedCopy.ts'
 import { installCopy, removeDiscarded, removeStaleCopy } from '../snapshots/switchLog.ts'
 import type { LogOptions, Recovery } from '../types.ts'
 import { isOnlyMember } from './estimates.ts'
@@ -48,6 +49,7 @@ export async function openLog(options: LogOptions): Promise<RaftLog> {
   await options.disk.makeDirectory(options.directory)
   const hardState = await HardStateFile.open(options.disk, options.clock, options.directory)
   try {
+    if (hardState.state === null) await throwIfHasMoved(options)
     const { install = '', commit = 0 } = hardState.state ?? {}
     if (install === '') await removeStaleCopy(options.disk, options.directory, commit)
     else if (!(await removeDiscarded(options.disk, options.directory, hardState.state)))
@@ -88,6 +90,15 @@ export async function openLog(options: LogOptions): Promise<RaftLog> {
     for (const file of opened) await file.close().catch(() => {})
     throw error
   }
+}
+
+/** A new log would mistake the files of an earlier one for its own (R-S5). */
+async function throwIfHasMoved({ disk, directory }: LogOptions): Promise<void> {
+  const path = joinPath(directory, MOVED_NAME)
+  if ((await disk.list(path)).length === 0) return
+  throw new UnusableLogError(
+    `${path} contains messages, but the hard state next to it is missing. Move the whole directory ${directory} away and let the node rejoin as a new member`
+  )
 }
 
 async function recover(options: LogOptions, files: LogFiles): Promise<RaftLog> {

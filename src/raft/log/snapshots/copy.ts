@@ -1,4 +1,3 @@
-import { crc32 } from 'node:zlib'
 import type { Clock, Disk, DiskFile } from '../../../platform/index.ts'
 import {
   ENTRY_BYTES_MAX,
@@ -16,34 +15,27 @@ import {
 } from '../entry.ts'
 import { IndexFile, putUnit, UNIT_BYTES } from '../indexFile.ts'
 import { fileName, joinPath } from '../names.ts'
+import { COPY_NAME, CopyDamagedError, fileCrc, type MissingPart, READ_BYTES } from './copyFiles.ts'
 import {
   type CopiedSegment,
   decodeManifest,
   encodeManifest,
   type Manifest,
-  manifestBytes
+  manifestBytes,
+  movedBytes
 } from './manifest.ts'
+import { adoptFetched, MovedCopy, movedNameOf } from './movedCopy.ts'
 
-/** Subdirectory of the log directory that holds the copy until it is installed. */
-export const COPY_NAME = 'copy'
 export const STATE_NAME = 'state'
 const MANIFEST_NAME = 'manifest'
 const VERIFIED_NAME = 'verified'
-/** Bytes per read when a segment is verified. */
-const READ_BYTES = 1024 * 1024
 const UNITS_PER_WRITE = 4096
-
-/** The next missing chunk: its file, its first byte, and its maximum length. */
-export interface MissingPart {
-  readonly file: string
-  readonly offset: number
-  readonly bytes: number
-}
 
 /**
  * A snapshot that is being copied, in a directory of its own beside the log (R-S):
  *
  *    copy/manifest      what it consists of
+ *    copy/moved/…       its files of moved messages (movedCopy.ts)
  *    copy/data/…        its segments, which become the log's
  *    copy/index/…       the units of verified entries
  *    copy/verified      the segments that are complete, read back and synced
@@ -58,6 +50,7 @@ export class LogCopy {
   readonly directory: string
   readonly #disk: Disk
   readonly #index: IndexFile
+  readonly #moved: MovedCopy
   /** Last header CRC of the complete segments, by first position. */
   readonly #verified: Map<number, number>
   /** Sizes on disk of incomplete files. */
@@ -70,6 +63,7 @@ export class LogCopy {
     directory: string,
     manifest: Manifest,
     index: IndexFile,
+    moved: MovedCopy,
     verified: Map<number, number>
   ) {
     this.#disk = disk
@@ -77,12 +71,14 @@ export class LogCopy {
     this.manifest = manifest
     this.totalBytes = manifestBytes(manifest)
     this.#index = index
+    this.#moved = moved
     this.#verified = verified
   }
 
   /**
    * Begins the copy below `logDirectory`, or resumes one of the same log. With `stateOnly`, it has
-   * no segments, so installing it keeps the log's.
+   * no segments, so installing it keeps the log's, and it fetches only the files of moved messages
+   * that the log lacks.
    */
   static async open(
     disk: Disk,
@@ -94,8 +90,16 @@ export class LogCopy {
   ): Promise<LogCopy> {
     const directory = joinPath(logDirectory, COPY_NAME)
     const before = await readCopiedManifest(disk, logDirectory)
-    if (stateOnly || before === null || before.segmentBytes !== manifest.segmentBytes)
+    if (before === null || before.segmentBytes !== manifest.segmentBytes)
       await disk.remove(directory)
+    const survey = () => MovedCopy.survey(disk, logDirectory, manifest, before, stateOnly)
+    let moved = await survey()
+    await moved.reconcile()
+    if (stateOnly && before !== null) {
+      await adoptFetched(disk, logDirectory)
+      await disk.remove(directory)
+      moved = await survey()
+    }
     if (stateOnly) await disk.makeDirectory(directory)
     else for (const name of ['data', 'index']) await disk.makeDirectory(joinPath(directory, name))
     // The derived state belongs to one snapshot, the segments to every snapshot of this log.
@@ -111,9 +115,9 @@ export class LogCopy {
       delayMs: 0
     })
     if (stateOnly)
-      return new LogCopy(disk, directory, { ...manifest, segments: [] }, index, new Map())
+      return new LogCopy(disk, directory, { ...manifest, segments: [] }, index, moved, new Map())
     const verified = await readVerified(disk, directory)
-    const copy = new LogCopy(disk, directory, manifest, index, verified)
+    const copy = new LogCopy(disk, directory, manifest, index, moved, verified)
     // An earlier, longer copy may have left units after the end.
     if (before !== null) await index.zeroFrom(manifest.index + 1)
     await copy.#reconcile()
@@ -157,14 +161,17 @@ export class LogCopy {
     let bytes = this.#stateVerified ? this.manifest.stateBytes : (this.#sizes.get(STATE_NAME) ?? 0)
     for (const { firstPosition } of this.manifest.segments)
       bytes += this.#sizes.get(fileName(firstPosition)) ?? 0
-    return bytes
+    return bytes + movedBytes(this.manifest) - this.#moved.missingBytes
   }
 
   /**
-   * Returns the next missing chunk: segments in order, then the state. Returns null if everything
-   * is present and verified. Verifies complete files along the way.
+   * Returns the next missing chunk: files of moved messages, segments in order, then the state.
+   * Returns null if everything is present and verified. Verifies complete files along the way.
    */
   async nextMissing(chunkBytes: number): Promise<MissingPart | null> {
+    // These come first because they stay valid, while a trim makes copied segments useless.
+    const part = await this.#moved.nextMissing(chunkBytes)
+    if (part !== null) return part
     for (const segment of this.manifest.segments) {
       if (this.#verified.has(segment.firstPosition)) continue
       const file = fileName(segment.firstPosition)
@@ -187,6 +194,7 @@ export class LogCopy {
 
   /** Writes the missing chunk, or a prefix of it. */
   async write(part: MissingPart, bytes: Buffer): Promise<void> {
+    if (movedNameOf(part.file) !== null) return await this.#moved.write(part, bytes)
     const file = await this.#file(part.file)
     await file.write([bytes], part.offset)
     this.#sizes.set(part.file, part.offset + bytes.length)
@@ -289,15 +297,7 @@ export class LogCopy {
   async #verifyState(): Promise<void> {
     const file = await this.#file(STATE_NAME)
     await file.datasync()
-    const chunk = Buffer.allocUnsafe(READ_BYTES)
-    let crc = 0
-    for (let at = 0; at < this.manifest.stateBytes; ) {
-      const bytesRead = await file.read(chunk, 0, chunk.length, at)
-      if (bytesRead === 0) break
-      crc = crc32(chunk.subarray(0, bytesRead), crc)
-      at += bytesRead
-    }
-    if (crc !== this.manifest.stateCrc) {
+    if ((await fileCrc(file, this.manifest.stateBytes)) !== this.manifest.stateCrc) {
       await file.truncate(0)
       this.#sizes.set(STATE_NAME, 0)
       throw new CopyDamagedError('the derived state has a different CRC than offered')
@@ -307,14 +307,10 @@ export class LogCopy {
   }
 
   async close(): Promise<void> {
+    await this.#moved.close()
     await this.#closeFile()
     await this.#index.close()
   }
-}
-
-/** The received bytes are not what was offered; they are fetched again. */
-export class CopyDamagedError extends Error {
-  override readonly name = 'CopyDamagedError'
 }
 
 /** Returns the manifest of the copy below this log's directory; null if there is no usable copy. */
@@ -325,6 +321,17 @@ export async function readCopiedManifest(
   const path = joinPath(joinPath(logDirectory, COPY_NAME), MANIFEST_NAME)
   if (!(await disk.exists(path))) return null
   return decodeManifest(await disk.readFile(path))
+}
+
+/** See `MovedCopy.survey`. */
+export async function surveyMoved(
+  disk: Disk,
+  logDirectory: string,
+  manifest: Manifest,
+  keepsLog: boolean
+): Promise<MovedCopy> {
+  const before = manifest.moved === undefined ? null : await readCopiedManifest(disk, logDirectory)
+  return await MovedCopy.survey(disk, logDirectory, manifest, before, keepsLog)
 }
 
 async function readVerified(disk: Disk, directory: string): Promise<Map<number, number>> {

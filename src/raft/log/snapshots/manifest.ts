@@ -6,14 +6,15 @@ import type { LogStart } from '../types.ts'
 
 /**
  * Describes a snapshot (R-S): the segments of the log from its start to entry `index`, as they are
- * on disk, and one file with the derived state. On the wire it follows the offer; on disk
- * it lies beside the copy.
+ * on disk, the files of moved messages before that start, and one file with the derived state. On
+ * the wire it follows the offer; on disk it lies beside the copy.
  *
  *    0  u32  crc   over the rest
  *    4       JSON
  */
-export interface Manifest extends SnapshotFacts {
-  readonly version: 1
+export interface Manifest extends SnapshotFacts, Partial<MovedListing> {
+  /** 2 if it has a `MovedListing`, which older members must not ignore. */
+  readonly version: 1 | 2
   readonly segmentBytes: number
   /** The last entry before the copied log. */
   readonly start: LogStart
@@ -40,6 +41,22 @@ export interface Manifest extends SnapshotFacts {
   readonly configuration: Configuration
 }
 
+/** The files of moved messages before a log's start (R-S5). */
+export interface MovedListing {
+  /** In log order. A range request names one by its `movedPartName`. */
+  readonly moved: readonly CopiedFile[]
+  /** Names of those that the sender should have too, but that are missing or damaged there. */
+  readonly lacking: readonly string[]
+}
+
+export interface CopiedFile {
+  /** `<first position>-<end position>`, each with 20 digits. */
+  readonly name: string
+  readonly bytes: number
+  /** Its last 4 bytes, big-endian: the CRC-32 of all bytes before them. */
+  readonly crc: number
+}
+
 /** The copied part of a segment. Two nodes with the same last header CRC have the same bytes. */
 export interface CopiedSegment {
   readonly firstPosition: number
@@ -53,8 +70,16 @@ export interface CopiedSegment {
   readonly bytes: number
 }
 
-/** About 70 bytes per segment: enough for 100 TB in segments of 1 GiB. */
+const MOVED_FILE_NAME = /^\d{20}-\d{20}$/
+/** About 90 bytes per segment or moved file: enough for 90 TB in segments of 1 GiB. */
 const MANIFEST_BYTES_MAX = 8 * 1024 * 1024
+
+/** Adds files to a manifest without any. If there are none, it keeps its version and its bytes. */
+export function withMovedFiles(manifest: Manifest, { moved, lacking }: MovedListing): Manifest {
+  return moved.length + lacking.length === 0
+    ? manifest
+    : { ...manifest, version: 2, moved, lacking }
+}
 
 /** @throws RangeError if it is too large for `decodeManifest`. */
 export function encodeManifest(manifest: Manifest): Buffer {
@@ -101,7 +126,7 @@ function isConsistent(m: Manifest): boolean {
     start.headerCrc,
     start.position
   ]
-  if (m.version !== 1 || typeof m.snapshotId !== 'string') return false
+  if (!hasValidFiles(m) || typeof m.snapshotId !== 'string') return false
   if (!numbers.every(isCount) || !Array.isArray(m.configuration.members)) return false
   if (start.position % segmentBytes !== 0 || segments.length === 0) return false
   let position = start.position
@@ -121,12 +146,27 @@ function isConsistent(m: Manifest): boolean {
   return true
 }
 
+function hasValidFiles({ version, moved, lacking, start }: Manifest): boolean {
+  if (moved === undefined || lacking === undefined) return version === 1 && moved === lacking
+  if (version !== 2 || !Array.isArray(lacking)) return false
+  // The names become paths.
+  const names = [...moved.map(({ name }) => name), ...lacking]
+  const isBeforeStart = (name: string): boolean =>
+    MOVED_FILE_NAME.test(name) && Number(name.split('-')[1]) <= start.position
+  if (!names.every(isBeforeStart) || new Set(names).size < names.length) return false
+  return moved.every(({ bytes, crc }) => isCount(bytes) && bytes >= 4 && isCount(crc))
+}
+
 function isCount(value: unknown): boolean {
   return Number.isSafeInteger(value) && (value as number) >= 0
 }
 
+export function movedBytes({ moved = [] }: Manifest): number {
+  return moved.reduce((sum, { bytes }) => sum + bytes, 0)
+}
+
 export function manifestBytes(manifest: Manifest): number {
-  let bytes = manifest.stateBytes
+  let bytes = manifest.stateBytes + movedBytes(manifest)
   for (const segment of manifest.segments) bytes += segment.bytes
   return bytes
 }

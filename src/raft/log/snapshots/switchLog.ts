@@ -4,8 +4,10 @@ import { IndexFile, UNIT_BYTES } from '../indexFile.ts'
 import { ConfigurationFile } from '../metadata/configurationFile.ts'
 import { HardStateFile, type StoredState } from '../metadata/hardState.ts'
 import { fileName, fileNumber, joinPath } from '../names.ts'
-import { COPY_NAME, readCopiedManifest, removeCopy, STATE_NAME } from './copy.ts'
+import { readCopiedManifest, removeCopy, STATE_NAME, surveyMoved } from './copy.ts'
+import { COPY_NAME } from './copyFiles.ts'
 import type { Manifest } from './manifest.ts'
+import { adoptFetched, removeUnnamed } from './movedCopy.ts'
 
 /**
  * Replaces the log with a complete copy of a snapshot (R-S in docs/internals/raft-design.md). The
@@ -15,7 +17,7 @@ import type { Manifest } from './manifest.ts'
  *    copy/ complete and synced → hard state: `install`, log start, commit, watermark
  *        (switchToCopy, with the log closed)
  *      → derived state loaded from copy/state (by the state machine, before openLog)
- *      → copy/data and copy/index replace data and index (installCopy, by openLog)
+ *      → copy/moved, copy/data and copy/index replace the log's files (installCopy, by openLog)
  *      → hard state without `install` → copy/ removed (openLog)
  */
 
@@ -84,6 +86,9 @@ export async function discardBefore(
   continues: boolean
 ): Promise<void> {
   const { start, configurationIndex } = manifest
+  // After the hard state's write, the remaining files count as those of the snapshot's log. A crash
+  // before it leaves the old log with missing files, which is damage that its peers repair.
+  await (await surveyMoved(options.disk, options.directory, manifest, continues)).keepOnlyOffered()
   if (continues) {
     await updateHardState(options, ({ commit }) => ({
       install: DISCARDS_PREFIX,
@@ -247,6 +252,10 @@ function indexIn({ disk, clock, unitsPerIndexFile }: SwitchOptions, directory: s
 /** Moves the copy's files over the log's. Idempotent, even after an interruption. */
 export async function installCopy(disk: Disk, directory: string): Promise<void> {
   const copy = joinPath(directory, COPY_NAME)
+  const replacesLog = await disk.exists(joinPath(copy, 'data'))
+  const manifest = replacesLog ? await readCopiedManifest(disk, directory) : null
+  if (manifest !== null) await removeUnnamed(disk, directory, manifest)
+  await adoptFetched(disk, directory)
   for (const name of ['data', 'index']) {
     const from = joinPath(copy, name)
     if (!(await disk.exists(from))) continue

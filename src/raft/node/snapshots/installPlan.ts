@@ -1,6 +1,13 @@
 import { type Disk, directoryBytes, type Platform } from '../../../platform/index.ts'
 import type { Raft } from '../../core/index.ts'
-import { COPY_NAME, type Manifest, manifestBytes, type RaftLog } from '../../log/index.ts'
+import {
+  COPY_NAME,
+  type Manifest,
+  manifestBytes,
+  movedBytes,
+  type RaftLog,
+  surveyMoved
+} from '../../log/index.ts'
 import type { RaftOptions } from '../../types.ts'
 import { reserveBytesOf } from '../watch.ts'
 
@@ -12,6 +19,8 @@ export type SnapshotOptions = Pick<Platform, 'clock' | 'disk'> &
  * - `copy`: it fetches segments and state, next to its log (R-S).
  * - `discard`: it first deletes what the leader has trimmed (R-S2).
  * - `state`: it fetches the state, and gets missing entries by appends (R-S3).
+ *
+ * With `copy` and `state` it also fetches the files of moved messages that it lacks (R-S5).
  */
 export type InstallPlan = 'copy' | 'discard' | 'state'
 
@@ -37,19 +46,25 @@ export async function planInstall(follower: Follower, manifest: Manifest): Promi
   // Some file systems do not report their size.
   const freeBytes = space.totalBytes === 0 ? Number.POSITIVE_INFINITY : space.freeBytes
   const wholeBytes = manifestBytes(manifest)
-  const missingBytes =
-    (keepsLog ? stateBytes + Math.max(0, endPosition - log.endPosition) : wholeBytes) -
-    (await directoryBytes(disk, `${directory}/${COPY_NAME}`))
+  const moved = await surveyMoved(disk, directory, manifest, keepsLog)
+  // A follower that has its state moves the messages itself, and frees a segment after each file.
+  const fileBytes = keepsLog && !core.lacksState ? moved.largestMissingBytes : moved.missingBytes
+  const logBytes = keepsLog
+    ? stateBytes + Math.max(0, endPosition - log.endPosition)
+    : wholeBytes - movedBytes(manifest)
+  const copiedBytes = (await directoryBytes(disk, `${directory}/${COPY_NAME}`)) - moved.usableBytes
+  const missingBytes = fileBytes + logBytes - copiedBytes
   const fits = freeBytes >= Math.max(0, missingBytes) + reserveBytes
   if (fits && !keepsLog) return 'copy'
   if (fits && !core.lacksState) throw new Error('its log can continue without a snapshot')
   if (fits) return 'state'
+  if (await moved.removeOutdated()) return await planInstall(follower, manifest)
   if (continues !== null && start.index >= log.firstIndex && core.configuration !== null) {
     const ownBytes = (await directoryBytes(disk, directory)) + (await follower.derivedBytes())
     if (freeBytes + ownBytes >= wholeBytes + reserveBytes) return 'discard'
   }
   // Appends also use the zeros after the log's end, which do not count as free.
-  if (keepsLog && core.lacksState && freeBytes > stateBytes) return 'state'
+  if (keepsLog && core.lacksState && freeBytes > stateBytes + fileBytes) return 'state'
   throw new Error(`${missingBytes} bytes are missing, the disk has ${freeBytes} left`)
 }
 

@@ -1,5 +1,4 @@
-import { crc32 } from 'node:zlib'
-import { pause, type Timer } from '../../../platform/index.ts'
+import { pause } from '../../../platform/index.ts'
 import type { Member, SnapshotFacts } from '../../core/index.ts'
 import {
   CopyDamagedError,
@@ -12,34 +11,23 @@ import {
   UNITS_PER_INDEX_FILE
 } from '../../log/index.ts'
 import type { SnapshotProgress } from '../../types.ts'
-import type { FileRange, FileRangeReply } from '../../wire/index.ts'
+import type { FileRangeReply } from '../../wire/index.ts'
+import { CHUNK_BYTES, type ChunkHost, ChunkRequest } from './chunkRequest.ts'
 import type { InstallPlan, SnapshotOptions } from './installPlan.ts'
 
-/** Size of a request, and the part of a copy that is in memory. */
-const CHUNK_BYTES = 1024 * 1024
-/**
- * A chunk is requested again after this time, or twice as long as the last one took, because the
- * connection may have been lost. On a thin link, each early repetition would delay the next chunk.
- */
-const CHUNK_TIMEOUT_MIN_MS = 3000
-/** The timeout doubles with each repetition, up to this. */
-const CHUNK_TIMEOUT_MAX_MS = 24_000
 const PROGRESS_MS = 10_000
 /** Maximum attempts to fetch a file that fails verification. */
 const VERIFY_FAILURES_MAX = 3
 /** Interval at which a complete state checks whether the log has reached it. */
 const LOG_POLL_MS = 20
-const ABANDONED = Symbol('abandoned')
 
-export interface ReceiverHost extends SnapshotOptions {
+export interface ReceiverHost extends SnapshotOptions, Pick<ChunkHost, 'requestChunk'> {
   /** Rejects with the reason if the snapshot cannot be taken. */
   plan(manifest: Manifest): Promise<InstallPlan>
   /** Stops this node to delete what precedes the snapshot (R-S2). */
   discard(manifest: Manifest): void
   /** Whether the entry is committed and synced in this node's log. */
   hasEntry(index: number): boolean
-  /** Requests a chunk from the source. The request may be lost. */
-  requestChunk(source: string, range: FileRange): void
   copied(snapshot: SnapshotFacts): void
   abandoned(snapshotId: string, reason: string): void
 }
@@ -51,13 +39,6 @@ interface Fetch {
   copy: LogCopy | null
 }
 
-interface PendingChunk {
-  readonly part: MissingPart
-  resolve(bytes: Buffer | typeof ABANDONED): void
-  readonly requestedMs: number
-  timer: Timer | null
-}
-
 /**
  * Fetches a snapshot chunk by chunk into a copy next to the log. One at a time; a newer offer
  * resumes from the existing copy.
@@ -65,14 +46,14 @@ interface PendingChunk {
 export class SnapshotReceiver {
   readonly #host: ReceiverHost
   #current: Fetch | null = null
-  #pendingChunk: PendingChunk | null = null
-  #lastChunkMs = 0
+  readonly #chunks: ChunkRequest
   /** Fetches run one after another, because two must not write into one directory. */
   #run: Promise<void> = Promise.resolve()
   #stopped = false
 
   constructor(host: ReceiverHost) {
     this.#host = host
+    this.#chunks = new ChunkRequest(host)
   }
 
   /** Starts to fetch a snapshot that the core needs; `payload` came with the offer. */
@@ -203,7 +184,7 @@ export class SnapshotReceiver {
       }
       const bytes = await this.#pull(current, part)
       if (!this.#isActive(current)) break
-      if (bytes === ABANDONED) return `${current.source} no longer keeps it`
+      if (bytes === null) return `${current.source} no longer keeps it`
       await copy.write(part, bytes)
       const nowMs = clock.monotonicMs()
       if (nowMs - loggedMs < PROGRESS_MS) continue
@@ -221,58 +202,22 @@ export class SnapshotReceiver {
     return 'another one is copied instead'
   }
 
-  #pull(current: Fetch, part: MissingPart): Promise<Buffer | typeof ABANDONED> {
+  async #pull(current: Fetch, part: MissingPart): Promise<Buffer | null> {
     // A fetch that was cancelled while it read the disk would wait for this chunk forever.
-    if (!this.#isActive(current)) return Promise.resolve(ABANDONED)
+    if (!this.#isActive(current)) return null
     const { snapshotId } = current.manifest
     const { file: name, offset, bytes: length } = part
-    return new Promise(resolve => {
-      const requestedMs = this.#host.clock.monotonicMs()
-      const pending: PendingChunk = { part, resolve, requestedMs, timer: null }
-      const request = (timeoutMs: number): void => {
-        const waitMs = Math.min(timeoutMs, CHUNK_TIMEOUT_MAX_MS)
-        pending.timer = this.#host.clock.after(waitMs, () => request(2 * waitMs))
-        this.#host.requestChunk(current.source, { snapshotId, name, offset, length })
-      }
-      this.#pendingChunk = pending
-      request(Math.max(CHUNK_TIMEOUT_MIN_MS, 2 * this.#lastChunkMs))
-    })
+    return (await this.#chunks.fetch(current, { snapshotId, name, offset, length }))?.bytes ?? null
   }
 
   /** Accepts a chunk, or drops it if it is not awaited. */
   reply(source: string, reply: FileRangeReply, payload: Buffer): void {
-    const awaited = this.#pendingChunk
-    const current = this.#current
-    if (awaited === null || current === null || source !== current.source) return
-    if (reply.snapshotId !== current.manifest.snapshotId) return
-    const { part } = awaited
-    if (reply.name !== part.file || reply.offset !== part.offset) return
-    if (reply.gone) {
-      this.#resolveChunk(ABANDONED)
-      return
-    }
-    const hasValidLength = payload.length > 0 && payload.length <= part.bytes
-    if (!hasValidLength || crc32(payload) !== reply.crc) {
-      const { logger } = this.#host
-      const fields = { snapshotId: reply.snapshotId, file: reply.name, offset: reply.offset }
-      logger.warn('LMQ1054: Received a damaged chunk of a snapshot; requesting it again', fields)
-      return
-    }
-    this.#lastChunkMs = this.#host.clock.monotonicMs() - awaited.requestedMs
-    // The payload is a view of the socket's buffer.
-    this.#resolveChunk(Buffer.from(payload))
-  }
-
-  #resolveChunk(bytes: Buffer | typeof ABANDONED): void {
-    const awaited = this.#pendingChunk
-    this.#pendingChunk = null
-    awaited?.timer?.cancel()
-    awaited?.resolve(bytes)
+    this.#chunks.reply(source, reply, payload)
   }
 
   #cancel(): void {
     this.#current = null
-    this.#resolveChunk(ABANDONED)
+    this.#chunks.cancel()
   }
 
   /** Removes a copy that is no longer needed. */
@@ -299,7 +244,7 @@ export class SnapshotReceiver {
   /** Resolves when nothing is being written any more. */
   async stop(): Promise<void> {
     this.#stopped = true
-    this.#resolveChunk(ABANDONED)
+    this.#chunks.cancel()
     await this.#run
   }
 }

@@ -6,13 +6,18 @@ import {
   logPart,
   type Manifest,
   manifestBytes,
+  movedBytes,
+  movedNameOf,
   type RaftLog,
-  STATE_NAME
+  STATE_NAME,
+  withMovedFiles
 } from '../../log/index.ts'
-import type { SavedState, SnapshotProgress } from '../../types.ts'
+import type { MovedFileSource, SavedState, SnapshotProgress } from '../../types.ts'
 import type { FileRange } from '../../wire/index.ts'
 import { GrowthCredit } from '../growthCredit.ts'
+import type { Chunk } from './chunkRequest.ts'
 import type { SnapshotOptions } from './installPlan.ts'
+import { MovedSender } from './movedSender.ts'
 
 /** Subdirectory of the log directory with the derived states being offered. */
 const OFFERS_NAME = 'offers'
@@ -26,6 +31,8 @@ const SWEEP_MS = 5000
  * appended.
  */
 const REUSE_MAX_AGE_MS = 600_000
+/** A follower still copies files of moved messages if it has requested a chunk this recently. */
+const COPYING_FILES_MS = 10_000
 /** Number of offers to members that are kept, newest first. Backups have one more. */
 const OFFERS_MAX = 2
 /** Fraction of the configured rate used while commits are slow. */
@@ -40,6 +47,7 @@ const BACKUP = 'a backup'
 
 export interface SenderHost extends SnapshotOptions {
   readonly log: RaftLog
+  readonly movedSource?: MovedFileSource | undefined
   readonly bytesPerSecond: number
   /** Prefix of the ids of the snapshots. */
   readonly name: string
@@ -50,7 +58,7 @@ export interface SenderHost extends SnapshotOptions {
   ready(peer: string, snapshot: SnapshotFacts): void
   failed(peer: string, reason: string): void
   /** Sends a chunk to a follower; null if the snapshot is no longer kept. */
-  reply(peer: string, range: FileRange, crc: number, bytes: Buffer | null): void
+  reply(peer: string, range: FileRange, crc: number, bytes: Buffer | null, fileBytes: number): void
   commitsAreSlow(): boolean
 }
 
@@ -62,11 +70,20 @@ interface Offer {
   readonly createdMs: number
   /** Time of the last request, or of the offer itself. */
   usedMs: number
-  /**
-   * Progress of each follower: the first byte of the log that it may still request, the bytes
-   * sent, and whether it has requested segments.
-   */
-  readonly pullers: Map<string, { position: number; doneBytes: number; copiesLog: boolean }>
+  /** Whether one of its files of moved messages was rewritten, deleted or damaged since. */
+  isOutdated: boolean
+  readonly pullers: Map<string, Puller>
+}
+
+/** The progress of one follower. */
+interface Puller {
+  /** The first byte of the log that it may still request. */
+  readonly position: number
+  readonly doneBytes: number
+  /** Whether it has requested segments. */
+  readonly copiesLog: boolean
+  /** Time of its last request, if that was for a file of moved messages. */
+  readonly fileRequestMs?: number
 }
 
 /**
@@ -92,11 +109,13 @@ export class SnapshotSender {
   #leftoversRemoved: Promise<void> | null = null
   #nextMs = 0
   readonly #growth: GrowthCredit
+  readonly #moved: MovedSender
   #timer: Timer | null = null
   #stopped = false
 
   constructor(host: SenderHost) {
     this.#growth = new GrowthCredit(host.log)
+    this.#moved = new MovedSender(host.movedSource)
     this.#directory = `${host.directory}/${OFFERS_NAME}`
     this.#host = host
   }
@@ -137,13 +156,17 @@ export class SnapshotSender {
   /**
    * A state from before a trim may refer to messages that the log no longer contains. A follower
    * gets their relocated copies with later entries; a backup does not. A trim may be in progress
-   * during the first attempt.
+   * during the first attempt. Likewise, the state may list a file that was deleted after it.
    */
   async #createForBackup(): Promise<Offer> {
     for (let tries = 0; tries < 2; tries++) {
       const { startPosition } = this.#host.log
+      const before = await this.#moved.list(startPosition)
+      if (before.lacking.length > 0)
+        throw new Error(`its file of moved messages ${before.lacking[0]} is missing or damaged`)
       const offer = await this.#createOffer(true)
-      if (offer.manifest.start.position <= startPosition) return offer
+      const { start, moved = [] } = offer.manifest
+      if (start.position <= startPosition && moved.length >= before.moved.length) return offer
       await this.#host.disk.remove(offer.statePath)
     }
     throw new Error('its log was trimmed concurrently')
@@ -151,15 +174,18 @@ export class SnapshotSender {
 
   /** Resolves to a chunk for a backup, or null if the snapshot is no longer kept. */
   async readForBackup(range: FileRange): Promise<Buffer | null> {
-    const bytes = await this.#readThrottled(BACKUP, range)
-    if (bytes === 'refused') throw new Error('too many requests at a time, or the node is stopping')
-    return bytes
+    const chunk = await this.#readThrottled(BACKUP, range)
+    if (chunk === 'refused') throw new Error('too many requests at a time, or the node is stopping')
+    return chunk?.bytes ?? null
   }
 
   #isUsable(offer: Offer, peer: string, getsAppends: boolean): boolean {
-    if (offer.forBackup) return false
+    if (offer.forBackup || offer.isOutdated) return false
     if ((offer.manifest.writtenOffIndex ?? 0) < this.#host.log.index.writtenOffIndex) return false
     const progress = offer.pullers.get(peer)
+    // The files outlive a trim. While they are copied, a new offer would only cost another state.
+    const fileRequestMs = progress?.fileRequestMs ?? Number.NEGATIVE_INFINITY
+    if (this.#host.clock.monotonicMs() - fileRequestMs < COPYING_FILES_MS) return true
     // A follower that took only the state needs all segments after all if a trim has overtaken it.
     const isResumed = progress !== undefined && (progress.copiesLog || getsAppends)
     const needed = isResumed ? progress.position : offer.manifest.start.position
@@ -181,7 +207,9 @@ export class SnapshotSender {
     let bytes: Buffer
     try {
       const state = await this.#host.saveState(statePath, isUrgent, forBackup)
-      manifest = await this.describe(snapshotId, state)
+      const described = await this.describe(snapshotId, state)
+      // A segment's file is written before its trim, so this listing leaves no gap before the log.
+      manifest = withMovedFiles(described, await this.#moved.list(described.start.position))
       bytes = encodeManifest(manifest)
     } catch (error) {
       // Attempts repeat every few seconds, each with a file of its own.
@@ -190,7 +218,8 @@ export class SnapshotSender {
     }
     const createdMs = this.#host.clock.monotonicMs()
     const pullers: Offer['pullers'] = new Map()
-    return { manifest, bytes, statePath, forBackup, createdMs, usedMs: createdMs, pullers }
+    const times = { createdMs, usedMs: createdMs }
+    return { manifest, bytes, statePath, forBackup, ...times, isOutdated: false, pullers }
   }
 
   /** Returns the manifest of this state and the log up to it. */
@@ -277,14 +306,16 @@ export class SnapshotSender {
     const offer = this.#offers.findLast(({ pullers }) => pullers.get(peer)?.copiesLog)
     if (offer === undefined) return null
     const { start, endPosition } = offer.manifest
-    return Math.min(endPosition, start.position + offer.pullers.get(peer)!.doneBytes)
+    const logBytes = offer.pullers.get(peer)!.doneBytes - movedBytes(offer.manifest)
+    return Math.min(endPosition, start.position + logBytes)
   }
 
   /** Responds to a follower's request as soon as the rate limit allows. */
   pull(peer: string, range: FileRange): void {
-    void this.#readThrottled(peer, range).then(bytes => {
-      if (bytes === 'refused') return
-      this.#host.reply(peer, range, bytes === null ? 0 : crc32(bytes), bytes)
+    void this.#readThrottled(peer, range).then(chunk => {
+      if (chunk === 'refused') return
+      if (chunk === null) this.#host.reply(peer, range, 0, null, 0)
+      else this.#host.reply(peer, range, crc32(chunk.bytes), chunk.bytes, chunk.fileBytes)
     })
   }
 
@@ -292,7 +323,7 @@ export class SnapshotSender {
    * Reads a chunk as soon as the rate limit allows. Resolves to null if it is no longer kept, and
    * to `refused` if too many requests are pending or this node is stopping.
    */
-  async #readThrottled(peer: string, range: FileRange): Promise<Buffer | null | 'refused'> {
+  async #readThrottled(peer: string, range: FileRange): Promise<Chunk | null | 'refused'> {
     const waiting = this.#waitingRanges.get(peer) ?? 0
     if (this.#stopped || waiting >= WAITING_MAX) return 'refused'
     this.#waitingRanges.set(peer, waiting + 1)
@@ -310,12 +341,15 @@ export class SnapshotSender {
     }
   }
 
-  async #chunk(peer: string, range: FileRange, length: number): Promise<Buffer | null | 'refused'> {
+  async #chunk(peer: string, range: FileRange, length: number): Promise<Chunk | null | 'refused'> {
     if (this.#stopped) return 'refused'
     const offer = this.#offers.find(known => known.manifest.snapshotId === range.snapshotId)
-    let bytes: Buffer | null = null
+    let chunk: Chunk | null = null
     try {
-      if (offer !== undefined) bytes = await this.#read(offer, peer, range, length)
+      if (offer === undefined) chunk = await this.#moved.readForRepair(peer, { ...range, length })
+      else if (movedNameOf(range.name) === null)
+        chunk = await this.#read(offer, peer, range, length)
+      else chunk = await this.#readMoved(offer, peer, { ...range, length })
     } catch (error) {
       this.#host.logger.warn('LMQ1056: Could not read a chunk of a snapshot', {
         snapshotId: range.snapshotId,
@@ -326,16 +360,40 @@ export class SnapshotSender {
     if (this.#stopped) return 'refused'
     // It may have restarted with another disk and need trimmed segments, so its earlier progress is
     // meaningless.
-    if (bytes === null) offer?.pullers.delete(peer)
-    return bytes
+    if (chunk === null) offer?.pullers.delete(peer)
+    return chunk
   }
 
-  async #read(
-    offer: Offer,
-    peer: string,
-    range: FileRange,
-    length: number
-  ): Promise<Buffer | null> {
+  async #readMoved(offer: Offer, peer: string, range: FileRange): Promise<Chunk | null> {
+    const { moved = [], start } = offer.manifest
+    const name = movedNameOf(range.name)
+    let before = 0
+    const file = moved.find(each => {
+      if (each.name !== name) before += each.bytes
+      return each.name === name
+    })
+    if (file === undefined || range.offset >= file.bytes || range.length === 0) return null
+    const chunk = await this.#moved.read(peer, { ...range, name: file.name, crc: file.crc })
+    if (chunk === null) {
+      offer.isOutdated = true
+      return null
+    }
+    this.#record(offer, peer, {
+      position: start.position,
+      doneBytes: before + range.offset + chunk.bytes.length,
+      copiesLog: false,
+      fileRequestMs: this.#host.clock.monotonicMs()
+    })
+    return chunk
+  }
+
+  #record(offer: Offer, peer: string, progress: Puller): void {
+    offer.usedMs = this.#host.clock.monotonicMs()
+    this.#lastWasIdle = false
+    offer.pullers.set(peer, progress)
+  }
+
+  async #read(offer: Offer, peer: string, range: FileRange, length: number): Promise<Chunk | null> {
     const { manifest } = offer
     const isState = range.name === STATE_NAME
     const position = Number(range.name)
@@ -347,7 +405,8 @@ export class SnapshotSender {
       ? await this.#readState(offer, range.offset, count)
       : await this.#host.log.readUnchecked(position + range.offset, count)
     // A receiver starts a segment again if its copy was damaged, which the original may be too.
-    const isRepeated = range.offset === 0 && offer.pullers.get(peer)?.position === position
+    const puller = offer.pullers.get(peer)
+    const isRepeated = range.offset === 0 && puller?.position === position && puller.copiesLog
     if (segment !== undefined && (isRepeated || bytes?.length === 0))
       this.#verifying ??= this.#host.log
         .verify(segment.firstIndex, segment.bytes)
@@ -356,17 +415,15 @@ export class SnapshotSender {
           this.#verifying = null
         })
     if (bytes === null || bytes.length === 0) return null
-    offer.usedMs = this.#host.clock.monotonicMs()
-    this.#lastWasIdle = false
-    let before = 0
+    let before = movedBytes(manifest)
     for (const { firstPosition, bytes: size } of manifest.segments)
       if (isState || firstPosition < position) before += size
-    offer.pullers.set(peer, {
+    this.#record(offer, peer, {
       position: isState ? manifest.endPosition : position,
       doneBytes: before + range.offset + bytes.length,
       copiesLog: !isState || offer.pullers.get(peer)?.copiesLog === true
     })
-    return bytes
+    return { bytes, fileBytes: 0 }
   }
 
   async #readState(offer: Offer, offset: number, length: number): Promise<Buffer> {

@@ -42,6 +42,7 @@ export class Snapshots {
     this.sender = new SnapshotSender({
       ...common,
       log,
+      movedSource: options.movedSource,
       bytesPerSecond: options.snapshotBytesPerSecond ?? BYTES_PER_SECOND,
       name: `${selfId}-${log.hardState.incarnation}`,
       configurationAt: index => core.configurationAt(index),
@@ -53,9 +54,10 @@ export class Snapshots {
         host.deliver({ kind: 'snapshotReady', peer, snapshot })
       },
       failed: (peer, reason) => host.deliver({ kind: 'snapshotFailed', peer, reason }),
-      reply: (peer, { snapshotId, name: file, offset }, crc, bytes) => {
+      reply: (peer, { snapshotId, name: file, offset }, crc, bytes, fileBytes) => {
         const gone = bytes === null
-        const header = fileRangeReplyCodec.encode({ snapshotId, name: file, offset, crc, gone })
+        const reply = { snapshotId, name: file, offset, crc, gone, fileBytes }
+        const header = fileRangeReplyCodec.encode(reply)
         transport.sendResponse(peer, FrameType.fileRangeReply, header, bytes ?? NOTHING)
         transport.flush()
       },
