@@ -25,6 +25,7 @@ import { KeyIndex } from './keys/keyIndex.ts'
 import { StoreEvents } from './listeners.ts'
 import { skippableIndexOf } from './machine.ts'
 import { MovedFiles } from './moved/movedFiles.ts'
+import { MovedSource } from './moved/movedSource.ts'
 import { OpenedStore } from './openedStore.ts'
 import type { StoreOptions } from './options.ts'
 import { UNIT_BYTES } from './queues/consumeQueue.ts'
@@ -335,6 +336,7 @@ async function openWithState(
     appliedIndex: restored.appliedIndex,
     stateIndex: restored.indexes.tables,
     skippableIndex: skippableIndexOf(restored.indexes),
+    movedSource: new MovedSource({ movedFiles, tables }),
     onInstall: persistent.onInstall
   }
   try {
