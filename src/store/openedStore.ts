@@ -23,6 +23,7 @@ import { dumpState } from './checkpoint/stateDump.ts'
 import { FeatureLevel } from './featureLevel.ts'
 import { type FeatureLookups, featuresOf } from './features.ts'
 import { Machine } from './machine.ts'
+import { MovedKeys } from './moved/movedKeys.ts'
 import { MovedReader } from './moved/movedReader.ts'
 import { PageIndex } from './pages/pageIndex.ts'
 import { PageReader } from './pages/pageReader.ts'
@@ -81,6 +82,7 @@ export class OpenedStore implements StateMachine {
   readonly #trimmer: Trimmer
   readonly #mover: Mover
   readonly #movedReader: MovedReader
+  readonly #movedKeys: MovedKeys
   readonly #pages: PageIndex
   readonly #wholeLog: WholeLog
   readonly #tiered: TieredStore | null
@@ -166,8 +168,10 @@ export class OpenedStore implements StateMachine {
     this.#movedReader = moved
     const whole = new WholeLog({ tables, pageReader, moved, unindexed, log, bucket })
     this.#wholeLog = whole
+    this.#movedKeys = new MovedKeys({ ...parts, clock, log })
     const shared = {
       ...parts,
+      movedKeys: this.#movedKeys,
       readable,
       clock,
       blocks,
@@ -312,6 +316,7 @@ export class OpenedStore implements StateMachine {
     this.integrity.start()
     this.#tiered?.start()
     this.#backfill.start()
+    this.#movedKeys.check()
   }
 
   apply(entries: Parameters<StateMachine['apply']>[0]): void {
@@ -350,7 +355,7 @@ export class OpenedStore implements StateMachine {
 
   /** See `Store.isIndexing`. */
   get isIndexing(): boolean {
-    return this.#wholeLog.isIndexing
+    return this.#wholeLog.isIndexing || this.#movedKeys.lacking.length > 0
   }
 
   isTrimming(): boolean {
@@ -421,6 +426,7 @@ export class OpenedStore implements StateMachine {
     await this.#scrubber.verifyDerived()
     await this.#repair.idle()
     await this.#backfill.run()
+    await this.#movedKeys.run()
   }
 
   stop(options: StopOptions = {}): Promise<void> {
@@ -441,7 +447,7 @@ export class OpenedStore implements StateMachine {
     const integrityStopped = this.integrity.stop()
     this.writeOffs.stop()
     const retentionStopped = this.retention.stop()
-    const backfillStopped = this.#backfill.stop()
+    const indexingStopped = Promise.all([this.#backfill.stop(), this.#movedKeys.stop()])
     const tieredStopped = this.#tiered?.stop()
     if (this.appender.ready) this.offsets.flush()
     this.appender.rejectAll()
@@ -453,7 +459,7 @@ export class OpenedStore implements StateMachine {
     await integrityStopped
     await this.#scrubber.stop()
     await this.#repair.stop()
-    await backfillStopped
+    await indexingStopped
     await this.#trimmer.stop()
     await this.#pages.stopBackfill()
     await this.sizes.stop()

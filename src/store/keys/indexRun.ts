@@ -37,7 +37,12 @@ export interface RunRecord {
   lastPosition: number
   beginTime: number
   endTime: number
+  /** Present in a run for moved messages: the files whose keys it has. It outlives trims. */
+  moved?: readonly IndexedFile[]
 }
+
+/** The first position of a file of moved messages, and its size when it was indexed. */
+export type IndexedFile = readonly [first: number, bytes: number]
 
 /** The run's file is damaged and is being rebuilt from the log. The caller should retry. */
 export class RunDamagedError extends Error {

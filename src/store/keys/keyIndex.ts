@@ -7,6 +7,7 @@
  *
  * Summaries in memory (runSummaries.ts) let a search skip the runs that lack its key.
  * After a restart, everything after the last run is reindexed from the log.
+ * Messages that outlive their segments have runs of their own (moved/movedKeys.ts).
  */
 import { join } from 'node:path'
 import { type Disk, type DiskFile, type Logger, Mutex } from '../../platform/index.ts'
@@ -14,8 +15,9 @@ import { putUint48 } from '../../protocol/index.ts'
 import type { KeyValueChange, KeyValueStore } from '../database/keyValueStore.ts'
 import { encodeNumber, RecordKind } from '../database/tablesCodec.ts'
 import { FileCache } from '../queues/fileCache.ts'
-import { CHUNK_RECORDS, IndexChunk, type SealedChunk } from './indexChunk.ts'
+import { CHUNK_RECORDS, IndexChunk, type KeySearch, type SealedChunk } from './indexChunk.ts'
 import {
+  type IndexedFile,
   mergeRuns,
   RecordStream,
   RunDamagedError,
@@ -49,7 +51,7 @@ const OPEN_RUNS_MAX = 32
 /** Pages that are read at once to build a summary: 1 MiB, or 2 ms of work. */
 const SUMMARY_READ_PAGES = 256
 
-type FillKeys = (sink: KeySink, awaitCapacity: () => Promise<void>) => Promise<void>
+type FillKeys<T = void> = (sink: KeySink, awaitCapacity: () => Promise<void>) => Promise<T>
 
 export class KeyIndex implements KeySink {
   /** Called for each damaged run that a read finds. */
@@ -66,6 +68,8 @@ export class KeyIndex implements KeySink {
   #sealed: SealedChunk[] = []
   /** Oldest first. */
   #runs: RunRecord[] = []
+  /** The same for moved messages. The list is replaced when it changes. */
+  #movedRuns: readonly RunRecord[] = []
   /** Runs whose files were missing or truncated when the index was opened. */
   readonly #lost = new Set<RunRecord>()
   #nextSequence = 1
@@ -98,7 +102,7 @@ export class KeyIndex implements KeySink {
     this.#files = new FileCache(disk, OPEN_RUNS_MAX)
     this.#summaries = new RunSummaries(
       {
-        runs: () => this.#runs,
+        runs: () => this.runs,
         scan: (run, visit) => this.#use(run, file => scanRun(file, run, visit, SUMMARY_READ_PAGES))
       },
       summaryBytesMax
@@ -111,7 +115,7 @@ export class KeyIndex implements KeySink {
    */
   async open(runs: readonly RunRecord[]): Promise<void> {
     await this.#disk.makeDirectory(this.#directory)
-    this.#runs = [...runs].sort((a, b) => a.firstPosition - b.firstPosition)
+    this.inspect(runs)
     const known = new Map(runs.map(run => [runFileName(run.sequence), run]))
     for (const info of await this.#disk.list(this.#directory)) {
       const run = known.get(info.name)
@@ -119,7 +123,7 @@ export class KeyIndex implements KeySink {
       else if (info.bytes === runBytes(run)) known.delete(info.name)
     }
     for (const run of known.values()) this.#lost.add(run)
-    for (const run of this.#runs) {
+    for (const run of runs) {
       this.#nextSequence = Math.max(this.#nextSequence, run.sequence + 1)
       this.lastTimestamp = Math.max(this.lastTimestamp, run.endTime)
       this.lastPosition = Math.max(this.lastPosition, run.lastPosition)
@@ -136,13 +140,20 @@ export class KeyIndex implements KeySink {
     return [...this.#lost]
   }
 
+  /** All runs, oldest first. */
   get runs(): readonly RunRecord[] {
-    return this.#runs
+    return this.#movedRuns.length === 0 ? this.#runs : [...this.#movedRuns, ...this.#runs]
   }
 
-  /** Sets the runs without checking or deleting files. For offline tools. */
+  get movedRuns(): readonly RunRecord[] {
+    return this.#movedRuns
+  }
+
+  /** Sets the runs without checking or deleting files, as offline tools need it. */
   inspect(runs: readonly RunRecord[]): void {
-    this.#runs = [...runs]
+    const sorted = runs.toSorted((a, b) => a.firstPosition - b.firstPosition)
+    this.#runs = sorted.filter(run => run.moved === undefined)
+    this.#movedRuns = sorted.filter(run => run.moved !== undefined)
   }
 
   /** Memory that the filters and fences of the runs take, in bytes. */
@@ -254,6 +265,13 @@ export class KeyIndex implements KeySink {
     return false
   }
 
+  /** As `mayContain`, for `searchMoved`. */
+  mayContainMoved(hash: number, beginTime: number, fromPosition: number): boolean {
+    for (const run of this.#movedRuns)
+      if (this.#mayBeIn(run, hash, beginTime, fromPosition)) return true
+    return false
+  }
+
   #mayBeIn(run: RunRecord, hash: number, beginTime: number, fromPosition: number): boolean {
     if (run.endTime < beginTime || run.lastPosition < fromPosition) return false
     return this.#summaries.of(run)?.mayContain(hash) ?? true
@@ -285,23 +303,47 @@ export class KeyIndex implements KeySink {
     belowPosition: number,
     fromPosition = 0
   ): Promise<number[]> {
-    const found = this.#searchMemory(hash, beginTime, endTime, max, belowPosition)
-    for (const run of this.#runs.toReversed()) {
+    const search = { hash, beginTime, endTime, belowPosition }
+    for (;;) {
+      const found = this.#searchMemory(hash, beginTime, endTime, max, belowPosition)
+      if (await this.#searchRuns(this.#runs, search, max, fromPosition, found))
+        return newestFirst(found)
+    }
+  }
+
+  /** As `search`, among moved messages. */
+  async searchMoved(search: KeySearch, max: number, fromPosition: number): Promise<number[]> {
+    for (;;) {
+      const found: number[] = []
+      if (await this.#searchRuns(this.#movedRuns, search, max, fromPosition, found))
+        return newestFirst(found)
+    }
+  }
+
+  /** Resolves to false if the search must be repeated. */
+  async #searchRuns(
+    runs: readonly RunRecord[],
+    search: KeySearch,
+    max: number,
+    fromPosition: number,
+    found: number[]
+  ): Promise<boolean> {
+    const { hash, beginTime, endTime, belowPosition = Number.POSITIVE_INFINITY } = search
+    for (const run of runs.toReversed()) {
       if (run.beginTime > endTime || run.firstPosition >= belowPosition) continue
       if (!this.#mayBeIn(run, hash, beginTime, fromPosition)) continue
       this.#summaries.searched(run)
-      const search = { hash, beginTime, endTime, belowPosition }
       try {
         await this.#use(run, file =>
           searchRun(file, run, this.#summaries.of(run), search, max, found)
         )
       } catch (error) {
         // A run that was merged meanwhile has its records in another. Report any other error.
-        if (this.#runs.includes(run)) throw this.#damageOf(run, error)
-        return await this.search(hash, beginTime, endTime, max, belowPosition, fromPosition)
+        if (this.runs.includes(run)) throw this.#damageOf(run, error)
+        return false
       }
     }
-    return found.length < 2 ? found : [...new Set(found)].sort((a, b) => b - a)
+    return true
   }
 
   /**
@@ -313,7 +355,7 @@ export class KeyIndex implements KeySink {
       await this.#use(run, file => scanRun(file, run, records => throttle(records.length)))
       return true
     } catch (error) {
-      if (!this.#runs.includes(run)) return true
+      if (!this.runs.includes(run)) return true
       const damage = this.#damageOf(run, error)
       if (damage instanceof RunDamagedError) return false
       throw damage
@@ -337,18 +379,58 @@ export class KeyIndex implements KeySink {
     return this.#rebuild(null, fill)
   }
 
-  async #rebuild(damaged: RunRecord | null, fill: FillKeys): Promise<void> {
-    const runs: RunRecord[] = []
+  /**
+   * Replaces runs for moved messages, if any, with one. `fill`: as for `replace`; it resolves to the
+   * files whose keys it has added. Without any, there is no new run.
+   */
+  putMoved(replaced: readonly RunRecord[], fill: FillKeys<IndexedFile[]>): Promise<void> {
+    return this.#replaceRuns(replaced, async written => {
+      const files = await this.#fill(written, fill, { completeIndex: 0, startPosition: 0 })
+      if (files.length === 0) return []
+      if (written.length !== 1) written.push(await this.#mergeFiles(written, 0, 0))
+      return [Object.assign(written.at(-1)!, { moved: files })]
+    })
+  }
+
+  /** Merges runs for moved messages. Rejects with RunDamagedError, after `onDamage`. */
+  mergeMoved(runs: readonly RunRecord[]): Promise<void> {
+    return this.#replaceRuns(runs, async written => {
+      written.push(await this.#mergeFiles(runs, 0, 0))
+      return [Object.assign(written[0]!, { moved: runs.flatMap(run => run.moved!) })]
+    })
+  }
+
+  #rebuild(damaged: RunRecord | null, fill: FillKeys): Promise<void> {
+    return this.#replaceRuns(damaged === null ? [] : [damaged], async written => {
+      const completeIndex = damaged?.completeIndex ?? 0
+      await this.#fill(written, fill, { completeIndex, startPosition: this.#startPosition })
+      // Write at least one run: its record specifies how far the index is complete.
+      if (written.length === 0 && damaged !== null)
+        written.push(await this.#write([], 0, completeIndex))
+      return written
+    })
+  }
+
+  /** `write` lists each run that it writes, and resolves to those that replace the old ones. */
+  async #replaceRuns(
+    old: readonly RunRecord[],
+    write: (written: RunRecord[]) => Promise<readonly RunRecord[]>
+  ): Promise<void> {
+    const written: RunRecord[] = []
     try {
-      await this.#fill(damaged, runs, fill)
-      await this.#mutex.run(() => this.#put(damaged, runs))
-    } catch (error) {
-      if (!runs.some(run => this.#runs.includes(run))) await this.#removeFiles(runs).catch(() => {})
-      throw error
+      const runs = await write(written)
+      await this.#mutex.run(() => this.#put(old, runs))
+    } finally {
+      // The next start deletes what cannot be deleted now.
+      await this.#removeFiles(written.filter(run => !this.runs.includes(run))).catch(() => {})
     }
   }
 
-  async #fill(damaged: RunRecord | null, runs: RunRecord[], fill: FillKeys): Promise<void> {
+  async #fill<T>(
+    runs: RunRecord[],
+    fill: FillKeys<T>,
+    { completeIndex, startPosition }: { completeIndex: number; startPosition: number }
+  ): Promise<T> {
     let sealed: IndexChunk[] = []
     let chunk = new IndexChunk(this.#chunkRecords)
     const seal = (): void => {
@@ -358,7 +440,7 @@ export class KeyIndex implements KeySink {
     const write = async (): Promise<void> => {
       const streams = sealed.map(RecordStream.ofMemory)
       sealed = []
-      runs.push(await this.#write(streams, 0, damaged?.completeIndex ?? 0))
+      runs.push(await this.#write(streams, 0, completeIndex, startPosition))
     }
     const sink: KeySink = {
       add: (hash, position, time) => {
@@ -366,30 +448,24 @@ export class KeyIndex implements KeySink {
         chunk.add(hash, position, time)
       }
     }
-    await fill(sink, async () => {
+    const result = await fill(sink, async () => {
       if (sealed.length >= RUN_CHUNKS) await write()
     })
     seal()
-    // Write at least one run: its record specifies how far the index is complete.
-    if (sealed.length > 0 || (runs.length === 0 && damaged !== null)) await write()
+    if (sealed.length > 0) await write()
+    return result
   }
 
-  async #put(damaged: RunRecord | null, runs: readonly RunRecord[]): Promise<void> {
-    if (damaged !== null && !this.#runs.includes(damaged)) {
-      // Log trimmed meanwhile.
-      await this.#removeFiles(runs)
-      return
-    }
+  async #put(old: readonly RunRecord[], runs: readonly RunRecord[]): Promise<void> {
+    // Log trimmed meanwhile.
+    if (!old.every(run => this.runs.includes(run))) return
     const changes: KeyValueChange[] = runs.map(runChange)
-    if (damaged !== null) changes.push({ key: runKey(damaged.sequence), value: null })
+    for (const run of old) changes.push({ key: runKey(run.sequence), value: null })
     await this.#state.write(changes, { sync: false })
-    this.#runs = [...this.#runs.filter(run => run !== damaged), ...runs].sort(
-      (a, b) => a.firstPosition - b.firstPosition
-    )
+    this.inspect([...this.runs.filter(run => !old.includes(run)), ...runs])
     this.#summaries.shrink()
-    if (damaged === null) return
-    this.#lost.delete(damaged)
-    await this.#removeFiles([damaged])
+    for (const run of old) this.#lost.delete(run)
+    await this.#removeFiles(old)
   }
 
   #damageOf(run: RunRecord, error: unknown): unknown {
@@ -452,9 +528,13 @@ export class KeyIndex implements KeySink {
     this.#summaries.shrink()
   }
 
-  async #merge(runs: readonly RunRecord[], level: number): Promise<void> {
+  /** Writes the records of runs into a new one. Rejects with RunDamagedError, after `onDamage`. */
+  async #mergeFiles(
+    runs: readonly RunRecord[],
+    level: number,
+    startPosition: number
+  ): Promise<RunRecord> {
     const files: { close(): Promise<void> }[] = []
-    let merged: RunRecord
     try {
       const streams: RecordStream[] = []
       for (const run of runs) {
@@ -462,16 +542,28 @@ export class KeyIndex implements KeySink {
         files.push(file)
         streams.push(RecordStream.ofFile(file, run))
       }
-      const completeIndex = Math.max(...runs.map(run => run.completeIndex))
-      merged = await this.#write(streams, level, completeIndex)
+      const completeIndex = Math.max(0, ...runs.map(run => run.completeIndex))
+      return await this.#write(streams, level, completeIndex, startPosition)
     } catch (error) {
-      if (!(error instanceof RunDamagedError)) throw error
-      const damaged = runs.find(run => run.sequence === error.sequence) as RunRecord
-      this.#lost.add(damaged)
-      this.onDamage(damaged)
-      return
+      const isDamaged = (run: RunRecord): boolean =>
+        error instanceof RunDamagedError && run.sequence === error.sequence
+      for (const damaged of this.runs.filter(isDamaged)) {
+        this.#lost.add(damaged)
+        this.onDamage(damaged)
+      }
+      throw error
     } finally {
       for (const file of files) await file.close()
+    }
+  }
+
+  async #merge(runs: readonly RunRecord[], level: number): Promise<void> {
+    let merged: RunRecord
+    try {
+      merged = await this.#mergeFiles(runs, level, this.#startPosition)
+    } catch (error) {
+      if (error instanceof RunDamagedError) return
+      throw error
     }
     const changes: KeyValueChange[] = [runChange(merged)]
     for (const run of runs) changes.push({ key: runKey(run.sequence), value: null })
@@ -493,12 +585,16 @@ export class KeyIndex implements KeySink {
     return await this.#disk.open(path)
   }
 
-  async #write(streams: RecordStream[], level: number, completeIndex: number): Promise<RunRecord> {
+  async #write(
+    streams: RecordStream[],
+    level: number,
+    completeIndex: number,
+    start = this.#startPosition
+  ): Promise<RunRecord> {
     const sequence = this.#nextSequence++
     const path = join(this.#directory, runFileName(sequence))
     const recordsMax = streams.reduce((sum, stream) => sum + stream.records, 0)
     const summary = this.#summaries.create(recordsMax, Number.POSITIVE_INFINITY)
-    const start = this.#startPosition
     const merged = await mergeRuns(this.#disk, streams, path, sequence, start, summary)
     await this.#disk.syncDirectory(this.#directory)
     const { records, range } = merged
@@ -514,6 +610,10 @@ export class KeyIndex implements KeySink {
       await this.#disk.remove(path)
     }
   }
+}
+
+function newestFirst(positions: number[]): number[] {
+  return positions.length < 2 ? positions : [...new Set(positions)].sort((a, b) => b - a)
 }
 
 function runKey(sequence: number): Buffer {

@@ -31,13 +31,27 @@ export class KeyCandidates {
     this.#hashes = hashesOf(selection, topics)
   }
 
-  /** Resolves to the newest `max` positions from `from` up to `end`, newest first. */
-  async search(index: KeyIndex, max: number, from: number, end: number): Promise<number[]> {
+  /**
+   * Resolves to the newest `max` positions from `from` up to `end`, newest first. Those of moved
+   * messages are included from `movedFrom` on.
+   */
+  async search(
+    index: KeyIndex,
+    max: number,
+    from: number,
+    end: number,
+    movedFrom = Number.POSITIVE_INFINITY
+  ): Promise<number[]> {
     const { beginTimestamp = 0, endTimestamp = Number.MAX_SAFE_INTEGER } = this.#selection
     const found: number[] = []
     for (const hash of this.#hashes)
       for (const position of await index.search(hash, beginTimestamp, endTimestamp, max, end, from))
         if (position >= from) found.push(position)
+    for (const hash of movedFrom < end && index.movedRuns.length > 0 ? this.#hashes : []) {
+      const search = { hash, beginTime: beginTimestamp, endTime: endTimestamp, belowPosition: end }
+      for (const position of await index.searchMoved(search, max, movedFrom))
+        if (position >= movedFrom) found.push(position)
+    }
     return found.length < 2 ? found : [...new Set(found)].sort((a, b) => b - a).slice(0, max)
   }
 

@@ -13,6 +13,8 @@ import {
 import { ENTRY_HEADER_BYTES, EntryKind, ifDamaged } from '../../raft/index.ts'
 import type { KeyValueStore } from '../database/keyValueStore.ts'
 import type { KeyIndex } from '../keys/keyIndex.ts'
+import { LIGHT_QUEUES } from '../metadata/moved.ts'
+import type { MovedKeys } from '../moved/movedKeys.ts'
 import { decodeUnit, type QueueUnit, UNIT_BYTES, UnitSpan } from '../queues/consumeQueue.ts'
 import type { QueueTable } from '../queues/queueTable.ts'
 import { originalOf } from '../state/relocated.ts'
@@ -62,7 +64,7 @@ export type TimePrecision = 'exact' | 'local' | 'indexed'
 export interface KeyQuery extends KeySelection {
   /** Maximum number of messages, at least 1. */
   maxMessages: number
-  /** Whether to search tiered storage too. By default, only the local log is searched. */
+  /** Whether to search tiered storage too. The log and moved messages always are. */
   includeTiered?: boolean
   /** Selects the messages before this log position, to continue a query that was cut. */
   beforePosition?: number | undefined
@@ -79,7 +81,7 @@ export interface KeyQueryResult {
   unreadable: number
   /** Set if older messages may have the key too. */
   isCut?: true
-  /** The reason why messages in tiered storage may be missing; absent if none can be. */
+  /** The reason why messages before the log may be missing; absent if none can be. */
   incomplete?: string
   /** Store time and position of the newest indexed message; 0 if there is none. */
   lastUpdateTimestamp: number
@@ -92,6 +94,7 @@ export interface LookupsHost extends SingleMessagesHost {
   readonly readable: ReadableQueues
   readonly state: KeyValueStore
   readonly index: KeyIndex
+  readonly movedKeys: MovedKeys
   readonly whole: WholeLog
   readonly tables: Tables
   readonly pullLimits: PullLimits
@@ -506,13 +509,13 @@ export class Lookups {
       tables.compacted.has(topic) ? tables.trim.position : 0
     )
     const candidates = new KeyCandidates({ topic, key, origin }, this.#topics)
-    return await candidates.search(index, max, from, this.endPosition)
+    return await candidates.search(index, max, from, this.endPosition, this.#movedFrom(topic))
   }
 
   readonly #topics = (): Iterable<string> => this.#host.tables.topics.keys()
 
   /**
-   * Returns false if the local log has no message with this key from `sinceMs` on, nor tiered
+   * Returns false if this member's disk has no message with this key from `sinceMs` on, nor tiered
    * storage with `includeTiered`. Reads nothing from the disk; after true, `query` decides.
    */
   mayHaveKey(
@@ -522,9 +525,31 @@ export class Lookups {
   ): boolean {
     const { index, tables } = this.#host
     const startPosition = includeTiered && tables.tiered.isOn ? 0 : this.#host.log().startPosition
-    for (const hash of hashesOf(selection, this.#topics))
-      if (index.mayContain(hash, sinceMs, startPosition)) return true
-    return false
+    const hashes = hashesOf(selection, this.#topics)
+    for (const hash of hashes) if (index.mayContain(hash, sinceMs, startPosition)) return true
+    if (tables.kept.segments.length === 0) return false
+    const movedFrom = this.#movedFrom(selection.topic)
+    for (const hash of hashes) if (index.mayContainMoved(hash, sinceMs, movedFrom)) return true
+    return this.#lacksMovedKeys(selection.topic, sinceMs)
+  }
+
+  /** Returns the position from which a topic's moved messages count; infinite if it has none. */
+  #movedFrom(topic: string): number {
+    const { kept, compacted } = this.#host.tables
+    if (kept.segments.length === 0 || compacted.has(topic)) return Number.POSITIVE_INFINITY
+    // The files may still have older ones, but not on every member.
+    const start = Math.min(kept.topicStart(topic), kept.startOf(LIGHT_QUEUES, 0))
+    return Math.max(start, this.#startOf(topic))
+  }
+
+  /**
+   * Whether moved messages from a time on may be missing from the key index. Markers never count:
+   * a missed one allows a duplicate, which is better than rejecting all sends with a key.
+   */
+  #lacksMovedKeys(topic: string, sinceMs: number): boolean {
+    const last = this.#host.movedKeys.lacking.at(-1)
+    if (last === undefined || topic === MARKERS_TOPIC) return false
+    return last.end > this.#movedFrom(topic) && (last.storeMs < 0 || last.storeMs >= sinceMs)
   }
 
   /** Finds messages by key, the newest first if there are too many. */
@@ -536,7 +561,11 @@ export class Lookups {
     const fromPosition = Math.max(localPosition, this.#startOf(query.topic))
     const endPosition = Math.min(this.endPosition, query.beforePosition ?? Number.POSITIVE_INFINITY)
     let max = query.maxMessages + CANDIDATES_EXTRA
-    const positions = await candidates.search(index, max, fromPosition, endPosition)
+    const movedFrom = this.#movedFrom(query.topic)
+    const search = (): Promise<number[]> =>
+      candidates.search(index, max, fromPosition, endPosition, movedFrom)
+    const lacksMoved = this.#lacksMovedKeys(query.topic, query.beginTimestamp ?? 0)
+    const positions = await search()
     const messages: Buffer[] = []
     const { visit = (message: Buffer) => messages.push(message) } = query
     const bytesMax = query.visit === undefined ? QUERY_BYTES_MAX : VISIT_BYTES_MAX
@@ -552,8 +581,7 @@ export class Lookups {
       if (isCut) break
       if (at === positions.length - 1 && at >= max - 1) {
         max *= 4
-        for (const older of await candidates.search(index, max, fromPosition, endPosition))
-          if (older < position) positions.push(older)
+        for (const older of await search()) if (older < position) positions.push(older)
       }
       if (whole.isRemote(position)) whole.prefetch(positions.slice(at), 'lookUp')
       else if (at % PRELOAD_MESSAGES === 0 && positions.length > 1)
@@ -577,10 +605,8 @@ export class Lookups {
       // A visitor returns false for a message that is not to count for `maxMessages`.
       if (visit(message) !== false) count += 1
     }
-    if (includeTiered && tables.tiered.isOn && count < query.maxMessages) {
-      const [from] = tables.tiered.rangeOfTime(tables.trim.position, query.beginTimestamp ?? 0)
-      if (whole.isRemote(from) && from < whole.indexedPosition) incomplete ??= NOT_INDEXED
-    }
+    const isUnindexed = lacksMoved || (includeTiered && this.#lacksStoredKeys(query))
+    if (isUnindexed && count < query.maxMessages) incomplete ??= NOT_INDEXED
     const result: KeyQueryResult = {
       messages: messages.reverse(),
       unreadable,
@@ -590,6 +616,14 @@ export class Lookups {
     if (isCut) result.isCut = true
     if (incomplete !== null) result.incomplete = incomplete
     return result
+  }
+
+  /** Whether selected messages in tiered storage may be missing from the key index. */
+  #lacksStoredKeys({ beginTimestamp = 0 }: KeySelection): boolean {
+    const { whole, tables } = this.#host
+    if (!tables.tiered.isOn) return false
+    const [from] = tables.tiered.rangeOfTime(tables.trim.position, beginTimestamp)
+    return whole.isRemote(from) && from < whole.indexedPosition
   }
 
   /**

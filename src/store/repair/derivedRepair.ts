@@ -7,6 +7,7 @@ import { backoffMs, getOrInsert, pause, type Timer } from '../../platform/index.
 import { topicSeed } from '../keyHash.ts'
 import type { RunRecord } from '../keys/indexRun.ts'
 import { addKeys } from '../keys/keySink.ts'
+import type { MovedKeys } from '../moved/movedKeys.ts'
 import type { ConsumeQueue } from '../queues/consumeQueue.ts'
 import type { StoredMessageView } from '../storedMessageView.ts'
 import { type ScanVisitor, scanMessages } from './logScan.ts'
@@ -20,7 +21,9 @@ const RETRY_MAX_MS = 60_000
 /** Limit of readers that wait for damaged blocks. */
 const WAITING_MAX = 4096
 
-export type DerivedRepairHost = Omit<QueueRepairHost, 'isDamaged' | 'done' | 'failed'>
+export interface DerivedRepairHost extends Omit<QueueRepairHost, 'isDamaged' | 'done' | 'failed'> {
+  readonly movedKeys: MovedKeys
+}
 
 export interface DerivedDamage {
   /** Blocks waiting to be rebuilt. */
@@ -246,7 +249,15 @@ export class DerivedRepair {
   }
 
   async #rebuildRun(run: RunRecord): Promise<void> {
-    const { index, log, whole, logger } = this.#host
+    const { movedKeys, logger } = this.#host
+    await (run.moved === undefined ? this.#rebuildFromLog(run) : movedKeys.rebuild(run))
+    this.#runs.delete(run)
+    this.#rebuiltRuns += 1
+    logger.info('Key index rebuilt', { run: run.sequence })
+  }
+
+  async #rebuildFromLog(run: RunRecord): Promise<void> {
+    const { index, log, whole } = this.#host
     await index.replace(run, async (sink, awaitCapacity) => {
       const range = {
         fromPosition: Math.max(run.firstPosition, whole.indexedPosition),
@@ -260,9 +271,6 @@ export class DerivedRepair {
       }
       await scanMessages(log(), whole, range, this.#visitor(message, awaitCapacity))
     })
-    this.#runs.delete(run)
-    this.#rebuiltRuns += 1
-    logger.info('Key index rebuilt', { run: run.sequence })
   }
 
   #visitor(message: ScanVisitor['message'], awaitCapacity?: () => Promise<void>): ScanVisitor {

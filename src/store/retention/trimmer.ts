@@ -14,6 +14,7 @@ import { LocalSnapshot } from '../checkpoint/localSnapshot.ts'
 import type { StoreContext } from '../context.ts'
 import { StateDamagedError } from '../database/keyValueStore.ts'
 import { KeptMessages, rangeAt } from '../metadata/moved.ts'
+import type { MovedKeys } from '../moved/movedKeys.ts'
 import type { PageIndex } from '../pages/pageIndex.ts'
 import type { ConsumeQueue } from '../queues/consumeQueue.ts'
 import type { Lookups } from '../read/lookups.ts'
@@ -27,6 +28,7 @@ export interface TrimmerHost extends StoreContext {
   readonly lookups: Lookups
   readonly checkpoints: Checkpoints
   readonly mover: Mover
+  readonly movedKeys: MovedKeys
   /** Dumps the last checkpoint; null if the state has no files that could be damaged. */
   readonly saveState: ((path: string) => Promise<SavedState>) | null
   /** Whether the disk is so full that even a snapshot transfer must not delay the trim. */
@@ -139,6 +141,7 @@ export class Trimmer {
     }
     // A trim that waits for a snapshot's receiver has not moved its messages yet.
     await index.trim(isTiered ? start : Math.min(start, node().log.startPosition))
+    this.#host.movedKeys.check()
     await this.#host.pages.trim()
     this.#tieredStart = isTiered ? start : null
     if (isDue) logger.info('Log trimmed', { firstIndex, position, queues: count })
@@ -178,6 +181,19 @@ export class Trimmer {
       if (firstPosition > node().log.startPosition)
         await node().trimPrefix(firstIndex, firstPosition)
       await mover.move(listed, kept)
+      await this.#indexMoved(firstPosition)
+    }
+  }
+
+  /** Indexes the keys of a new file before searches stop using the runs of its segment. */
+  async #indexMoved(position: number): Promise<void> {
+    const { movedFiles, movedKeys, mustTrim } = this.#host
+    const file = movedFiles.at(position)
+    try {
+      if (file !== undefined) await movedKeys.add(file)
+    } catch (error) {
+      // On a full disk, only the trim frees the space for the run. It is written afterwards.
+      if (!mustTrim()) throw error
     }
   }
 

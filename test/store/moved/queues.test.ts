@@ -1,4 +1,5 @@
 // tier: thorough (takes seconds)
+import { statSync } from 'node:fs'
 import { readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import t from 'tap'
@@ -78,13 +79,12 @@ t.test('a queue begins after the messages that a later start has removed from a 
   const [oldest, second] = (await movedPaths(directory)) as [string, string]
   const [oldestBytes, secondBytes] = [await readFile(oldest), await readFile(second)]
   await keep(store, { Payments: { 0: payments[30]!.physicalOffset } })
-  await until(() => store.moved.rewrittenBytes > 0)
+  await until(() => statSync(second).size < secondBytes.length)
   // This stands for a state that is older than the files.
   await keep(store, { Payments: { 0: 0 } })
   await sendPayments(store, 120, 160)
   await moveAll(store, {})
   await store.stop()
-  t.ok((await readFile(second)).length < secondBytes.length)
   await writeFile(oldest, oldestBytes)
   store = await openFromSnapshot(directory)
   await until(() => !store.isIndexing)

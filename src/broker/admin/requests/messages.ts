@@ -129,8 +129,9 @@ async function queryMessages(
   }
   const found = await broker.store.lookups.query({ ...query, includeTiered: true })
   if (memory.denied !== null) return null
+  const older = broker.store.tables.tiered.isOn ? 'tiered storage was' : 'moved messages were'
   const remark =
-    found.incomplete === undefined ? null : `tiered storage was not searched: ${found.incomplete}`
+    found.incomplete === undefined ? null : `${older} not searched: ${found.incomplete}`
   return queryResponse(found.messages.map(shown), remark, found)
 }
 

@@ -83,9 +83,9 @@ export class CopyReader {
     return this.#bytes > READ_BYTES_MAX || this.#skippedBytes > SKIPPED_BYTES_MAX
   }
 
-  /** The reason why messages in tiered storage may be missing, or null. */
+  /** The reason why messages before the log may be missing, or null. */
   get problem(): string | null {
-    return this.#tieredFailure ?? (this.#store.tiered.unindexedBytes > 0 ? NOT_INDEXED : null)
+    return this.#tieredFailure ?? (this.#store.isIndexing ? NOT_INDEXED : null)
   }
 
   /** Resolves to null if no message can be read at the position. */
@@ -122,7 +122,7 @@ export class CopyReader {
    * topic, it returns only those of `origin`.
    */
   async withKey(topic: string, key: string, max: number, origin = topic): Promise<Copy[]> {
-    const { lookups, tiered, tables } = this.#store
+    const { lookups, tables } = this.#store
     const isStaging = isHoldingTopic(topic)
     const isSelected = (copy: Copy): boolean =>
       copy.topic === topic &&
@@ -131,7 +131,7 @@ export class CopyReader {
       !(isPending(copy) && tables.topicEpochs.isDeleted(copy.origin, copy.physicalOffset)) &&
       (copy.uniqueKey === key ||
         copy.properties.get(MessageProperty.KEYS)?.split(' ').includes(key) === true)
-    if (tiered.unindexedBytes > 0) this.isComplete = false
+    if (this.#store.isIndexing) this.isComplete = false
     // Messages of other topics with the same hash must not change the result.
     for (let candidates = max + 1; ; candidates *= 4) {
       await this.#yielder.step(STEPS_PER_SEARCH)

@@ -91,13 +91,14 @@ export async function findCopies(
     if (bytes !== null && storedTopicOf(bytes) === where) visit(bytes)
     return copies
   }
-  const { isCut } = await queryOrThrow(store, {
+  const { isCut, incomplete } = await queryOrThrow(store, {
     topic: where,
     origin: selection.topic,
     key: selection.key,
     maxMessages: isWaiting ? WAITING_MAX : COPIES_MAX,
     visit
   })
+  if (incomplete !== undefined) throw new Error(`${incomplete}: try again`)
   if (isCut === true || copies.length > COPIES_MAX)
     throw new TooManyCopiesError(
       selection.isId

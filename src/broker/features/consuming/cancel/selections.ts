@@ -117,7 +117,7 @@ async function scan(
     if (at < first) continue
     if (left === 0) return `${logStart} ${at}`
     let position = -1
-    const { isCut } = await queryOrThrow(store, {
+    const { isCut, incomplete } = await queryOrThrow(store, {
       topic,
       key,
       origin,
@@ -129,6 +129,7 @@ async function scan(
         visit(record)
       }
     })
+    if (incomplete !== undefined) throw new Error(`${incomplete}: try again`)
     if (isCut !== true) continue
     if (position < 0) throw new TooManyCopiesError(`too many keys collide with ${key}: use ids`)
     return `${logStart} ${at} ${position}`
