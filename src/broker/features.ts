@@ -1,7 +1,7 @@
 import { ConditionLog } from './admin/conditions/index.ts'
 import type { AdminContext } from './admin/context.ts'
 import { brokerMetrics, OverviewService } from './admin/metrics/index.ts'
-import { keptDeadLetters, pinnedLastValues, RelocationService } from './admin/relocation/index.ts'
+import { pinnedLastValues, RelocationService } from './admin/relocation/index.ts'
 import { adminHandlers, adminMetadata } from './admin/requests/index.ts'
 import { removeTopic } from './admin/requests/topics.ts'
 import { Aborts, trackingHandlers } from './admin/tracking/index.ts'
@@ -216,7 +216,6 @@ export function createFeatures(broker: Whole, fail: (reason: string) => void): F
     new Aborts(broker),
     { pinned: pinnedLastValues(broker) },
     keptBacklogs(broker),
-    keptDeadLetters(broker),
     new RelocationService(broker, () => all.flatMap(({ pinned }) => pinned ?? [])),
     addedTopics(broker),
     ...drain(broker, timers, completions),

@@ -206,8 +206,8 @@ export async function openWith<Made extends CoreBroker>(
       broker.store.configure(storeSettings(config, options))
       server.limits.idleMs = config.settings.idleMs
     }
-    // The broker has applied settings of its cluster.
-    if (config.version.counter > 0) configure()
+    // The broker may have applied settings of its cluster since the store was opened.
+    configure()
     config.onChange(configure)
     config.onChange(changed => {
       if (!changed.includes('brokerIP1') && !changed.includes('listenPort')) return
@@ -253,6 +253,7 @@ function withBrokerBudget(machine: Platform, { tiered }: Settings): Platform {
 function storeSettings({ settings, values }: LiveConfig, options: CoreOptions): StoreSettings {
   return {
     fileReservedMs: options.fileReservedMs ?? settings.fileReservedMs,
+    deadLetterReservedMs: settings.deadLetterReservedMs,
     deleteWhenHours: settings.deleteWhenHours,
     diskMaxUsedPercent: settings.diskMaxUsedPercent,
     diskForcePercent: settings.diskForcePercent,

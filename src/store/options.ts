@@ -9,7 +9,8 @@ import type { OpenTieredStore } from './tieredService.ts'
  * Times in ms, sizes in bytes. Brackets name RocketMQ's configuration keys (`MessageStoreConfig`,
  * `BrokerConfig`).
  */
-export interface StoreOptions extends Partial<Omit<RetentionSettings, 'suspendsTimeToLive'>> {
+export interface StoreOptions
+  extends Partial<Omit<RetentionSettings, 'suspendsTimeToLive' | 'deadLetterReservedMs'>> {
   platform: Platform
   logger: Logger
   /** [storePathRootDir] Contains `raft`, `consumequeue`, `index`, `pages` and `state`. */

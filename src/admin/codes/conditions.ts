@@ -413,13 +413,6 @@ export const conditionsCodes: LogCodes = {
     remedy:
       'Let the group in the details consume, or enlarge the disks. To give up the oldest messages of a topic, run `mqadmin releaseBacklog -g GROUP -t TOPIC`.'
   },
-  LMQ4092: {
-    level: 'warn',
-    summary:
-      'Unresolved dead letters and abandoned transactions have nearly reached their limit (`deadLettersNearLimit`).',
-    remedy:
-      'Resend or discard them, or raise `maxDeadLetterBytes`. Beyond it, retention deletes the oldest ones of the largest owners.'
-  },
   LMQ4093: {
     level: 'error',
     summary: "Full disks will delete a consumer group's backlog (`backlogAtRisk`).",

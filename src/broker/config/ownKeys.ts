@@ -289,16 +289,10 @@ export const ownKeys = {
     'Quota for the latest values of all compacted topics, bytes; 0: a third of the store’s disk capacity. A topic may use no more than remains free; further values are rejected.',
     0
   ),
-  maxDeadLetterBytes: longKey(
-    0,
-    'now',
-    'Limit for the unresolved dead letters and abandoned transactions that outlive retention, bytes; 0: a tenth of the store’s disk capacity. Beyond it, owners of more than an equal share lose their oldest.',
-    0
-  ),
   deadLetterReservedTime: intKey(
     0,
     'now',
-    'Age from which retention deletes unresolved dead letters and abandoned transactions, hours; 0: never.',
+    'Time to live of dead letters and abandoned transactions, unless their topic has a reserve.time, hours; 0: none.',
     0,
     876_000
   ),

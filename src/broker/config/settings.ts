@@ -323,6 +323,7 @@ export function compileSettings(values: ConfigValues, platform: Platform): Setti
     flushIntervalMs: values.flushIntervalCommitLog,
     deleteWhenHours: hours(values.deleteWhen, problems),
     fileReservedMs: values.fileReservedTime * MS_PER_HOUR,
+    deadLetterReservedMs: values.deadLetterReservedTime * MS_PER_HOUR,
     tiered: bucketSettings(values, problems),
     tieredEnds: values.objectStoreBucket.trim() === NO_TIERED_STORAGE,
     tieredReservedMs: values.tieredStoreFileReservedTime * MS_PER_HOUR || Number.POSITIVE_INFINITY,

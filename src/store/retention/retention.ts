@@ -68,6 +68,8 @@ export interface RetentionSettings extends DiskUsageSettings, PolicySettings {
   tieredEnds: boolean
   /** [fileReservedTime] Default 72 h. */
   fileReservedMs: number
+  /** [deadLetterReservedTime] 0 or absent for no limit. Set with `configure`. */
+  deadLetterReservedMs?: number | undefined
   /** [deleteWhen] Hours of the local day. Default [4]. */
   deleteWhenHours: readonly number[]
   /** [diskMaxUsedSpaceRatio] Percent. Default 75. */
@@ -109,6 +111,8 @@ interface TableLog extends Pick<RetentionHost, 'lookups'> {
   positionFrom(topic: string, queueId: number, offset: number): Promise<number>
   /** The time of day, ms. */
   readonly nowMs: number
+  /** See `RetentionSettings`. */
+  readonly deadLetterReservedMs: number
   /** See `Store.firstYounger`. */
   firstYounger(ageMs: number): Promise<number>
   /** Executes a command that hides a topic's messages before `position`, and records the losses. */
@@ -573,6 +577,7 @@ export class Retention {
     const { queues, tables, lookups, losses, node } = this.#host
     return {
       nowMs: node().wallMs(),
+      deadLetterReservedMs: this.#settings.deadLetterReservedMs ?? 0,
       firstYounger: async ageMs =>
         manual ? Number.POSITIVE_INFINITY : await this.firstYounger(ageMs),
       hide: async (topic, to, command) => {

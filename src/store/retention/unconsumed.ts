@@ -5,6 +5,7 @@ import {
   liteTopicOf,
   popRetryTopics,
   RETRY_PREFIX,
+  resolverOf,
   topicTypeOf
 } from '../../protocol/index.ts'
 import type { Lookups } from '../read/lookups.ts'
@@ -229,12 +230,15 @@ export function* queuesOf(
   }
   const isLiteParent = (topic: string): boolean => topicTypeOf(tables.topics.get(topic)) === 'LITE'
   for (const topic of only === null ? readable.topics() : [only]) {
-    if (isSystemTopic(topic)) continue
+    const resolver = resolverOf(topic)
+    if (isSystemTopic(topic) && resolver === null) continue
     const owners = topic.startsWith(RETRY_PREFIX)
       ? [retryOwners.get(topic) ?? topic.slice(RETRY_PREFIX.length)]
       : []
     const groups = [
-      ...new Set((groupsOf.get(topic) ?? owners).concat(subscriptions.get(topic) ?? []))
+      ...new Set(
+        (groupsOf.get(topic) ?? owners).concat(subscriptions.get(topic) ?? [], resolver ?? [])
+      )
     ]
     for (const queueId of readable.queueIds(topic)) {
       const readers: Readers | null = isLiteParent(topic)

@@ -41,7 +41,7 @@ export interface Subject {
   readonly firstStoreMs: number
   /** For the retry of a dead letter, the dead letter topic. */
   readonly deadLetterTopic?: string | undefined
-  /** For a relocated dead letter, the groups that have consumed an earlier copy. */
+  /** For a dead letter that 0.6.0 has relocated, the groups that have consumed an earlier copy. */
   readonly consumedBy?: readonly string[]
   /** Whether it is a delayed, timer or half message. */
   readonly isPending: boolean

@@ -33,7 +33,7 @@ export const completedTable = {
   hides(tables, topic, group): HidingRule | undefined {
     const rule = ruleOf(tables, 'completed', COMPLETED, group)
     if (!topic.startsWith(DLQ_PREFIX) || !group || group === resolverOf(topic)) return rule
-    // A relocated dead letter has a new offset, but is not new to the groups that have consumed it.
+    // 0.6.0 relocated dead letters. Such a copy is not new to the groups that had consumed it.
     const test = ({ consumedBy }: Subject): boolean => consumedBy?.includes(group) === true
     return { ...rule, reason: 'completed', test }
   }

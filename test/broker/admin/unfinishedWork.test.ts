@@ -196,10 +196,6 @@ t.test(
     await admin.tracking.discard(broker.address, 'G', [(await read('%DLQ%G'))[2]!.physicalOffset])
     await commit('G', '%DLQ%G', 1)
     await commit('Repair', '%DLQ%G', 2)
-    store.configure({ protectsAllGroups: true })
-    const readers = (await store.retention.undeletable()).backlogs.map(({ group }) => group)
-    t.strictSame(readers, ['Repair'], 'they reserve no share of the disk')
-    store.configure({ protectsAllGroups: false })
     for (let round = 0; round < 2; round++) {
       await expire()
       t.strictSame(await bodies('%DLQ%G', 'G'), ['seen', 'new'])
@@ -213,18 +209,25 @@ t.test(
 )
 
 t.test(
-  'beyond the limit, the largest owner loses its oldest dead letters',
-  withGroups({ ...SMALL, maxDeadLetterBytes: '8000' }, async (t, c) => {
-    const { store, send, bodies, fail, expire, finding } = await fixtureOf(c)
-    for (const [offset, group] of ['Quiet', 'Loud', 'Loud', 'Loud', 'Loud'].entries()) {
-      await send('T', String(offset).padEnd(2_000))
-      await fail(group, 'T', offset)
+  'deadLetterReservedTime is the time to live of dead letters, and no size limits them',
+  withGroups(
+    { ...SMALL, maxDeadLetterBytes: '1000', deadLetterReservedTime: '1' },
+    async (t, c) => {
+      const { broker, store, send, bodies, fail, expire, wait } = await fixtureOf(c)
+      t.strictSame(broker.config.unknown, ['maxDeadLetterBytes'])
+      for (const body of ['old', 'new']) await send('T', body.padEnd(2_000))
+      await fail('G', 'T', 0)
+      await wait(10_000)
+      await fail('G', 'T', 1)
+      store.configure({ deadLetterReservedMs: 5_000 })
+      await store.cleanExpired()
+      t.strictSame(await bodies('%DLQ%G'), ['new'])
+      t.equal(store.losses.of('expired')?.total, 1)
+      store.configure({ deadLetterReservedMs: 0 })
+      await expire()
+      t.strictSame(await bodies('%DLQ%G'), ['new'])
     }
-    await expire()
-    t.strictSame([await bodies('%DLQ%Quiet'), await bodies('%DLQ%Loud')], [['0'], ['3', '4']])
-    t.equal(store.losses.of('expired')?.total, 2)
-    t.match(await finding('deadLettersNearLimit'), '%DLQ%Loud')
-  })
+  )
 )
 
 const checks = {
@@ -249,5 +252,8 @@ t.test(
     t.equal(store.tables.transactions.size - provisionalCount(store.tables), 1)
     await expire()
     t.strictSame(await listed(), ['A'])
+    store.configure({ deadLetterReservedMs: 1_000 })
+    await store.cleanExpired()
+    t.strictSame(await listed(), [], 'they expire like dead letters')
   })
 )

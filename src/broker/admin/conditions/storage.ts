@@ -1,7 +1,6 @@
 import { causeOfFailure, FREE_INODES_MIN } from '../../../raft/index.ts'
 import { HASH_ROUND, type Store } from '../../../store/index.ts'
 import type { ClusterContext } from '../../cluster/context.ts'
-import { DeadLetterKeeper } from '../relocation/index.ts'
 
 /** Returns whether the disk lacks space. The Raft node counts as full in any other shortage too. */
 export function isFull(store: Store): boolean {
@@ -86,13 +85,5 @@ export const unfinishedConditions = [
     ofGroup: true,
     find: ({ store, term }: ClusterContext) =>
       term.isActive ? store.retention.backlogs.atRisk : null
-  },
-  {
-    code: 'LMQ4092',
-    name: 'deadLettersNearLimit',
-    severity: 'warning',
-    says: 'Unresolved dead letters and abandoned transactions have nearly reached their limit',
-    ofGroup: true,
-    find: ({ term }: ClusterContext) => term.find(DeadLetterKeeper)?.warning ?? null
   }
 ] as const

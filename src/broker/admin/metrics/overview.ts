@@ -160,8 +160,7 @@ export class OverviewService implements Feature<AdminContext> {
       HOUR_MS * (store.tables.tiered.isOn ? tieredStoreFileReservedTime : fileReservedTime)
     if (logMs === 0) return liveMs
     if (!topic.startsWith(DLQ_PREFIX)) return Math.min(liveMs || logMs, logMs)
-    if (liveMs > 0 || deadLetterReservedTime === 0) return liveMs
-    return Math.max(logMs, deadLetterReservedTime * HOUR_MS)
+    return liveMs || deadLetterReservedTime * HOUR_MS
   }
 
   #rate(name: StatName, key: string): number {

@@ -3,7 +3,7 @@
  * which log position they have expired, and records it as a value. So no reader reads a clock, and
  * all members hide the same messages.
  */
-import { liteTopicOf, RETRY_PREFIX, timeToLiveMs } from '../../../protocol/index.ts'
+import { liteTopicOf, RETRY_PREFIX, resolverOf, timeToLiveMs } from '../../../protocol/index.ts'
 import type { OffsetsView } from '../../metadata/offsets.ts'
 import type { TopicsView } from '../../metadata/topics.ts'
 import { upgradeExpiredEnd } from '../../migrations/records.ts'
@@ -41,6 +41,7 @@ export interface View {
 
 export interface Log {
   readonly nowMs: number
+  readonly deadLetterReservedMs: number
   firstYounger(ageMs: number): Promise<number>
   readonly lookups: {
     storeTimeAt(topic: string, queueId: number, offset: number): Promise<number>
@@ -141,7 +142,8 @@ async function expireTopic(tables: Needs, log: Log, topic: string, liveMs: numbe
 async function expire(tables: Needs, log: Log): Promise<void> {
   let failure: unknown
   for (const settings of [...tables.topics.values()]) {
-    const liveMs = timeToLiveMs(settings)
+    const isOfDeadLetters = resolverOf(settings.topicName) !== null
+    const liveMs = timeToLiveMs(settings) || (isOfDeadLetters ? log.deadLetterReservedMs : 0)
     if (liveMs === 0) continue
     // A topic that cannot be read must not keep the others from expiring.
     await expireTopic(tables, log, settings.topicName, liveMs).catch((error: unknown) => {

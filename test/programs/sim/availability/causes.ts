@@ -59,7 +59,6 @@ export const CAUSES_OF: Readonly<Record<string, readonly Cause[]>> = {
   diskTooSmall: ['diskFault'],
   // Their limits are fractions of the disk.
   compactedFull: ['diskFault'],
-  deadLettersNearLimit: ['diskFault'],
   writesFail: ['diskFault'],
   backlogHoldsLog: BACKLOG,
   backlogAtRisk: BACKLOG,
