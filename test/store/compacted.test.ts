@@ -45,7 +45,8 @@ async function copiesOf(store: WritableStore): Promise<MessageInput[]> {
   const copies: MessageInput[] = []
   const before = store.runtime().logEndPosition
   const broker = { store, storeHost: HOST, quotas: { storage: null } as never }
-  for await (const copy of lastCopies(broker, store, 'T', before, Infinity)) copies.push(copy)
+  const space = { forAny: Infinity, forOwed: Infinity }
+  for await (const copy of lastCopies(broker, store, 'T', before, space)) copies.push(copy)
   return copies
 }
 

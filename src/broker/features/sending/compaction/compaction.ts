@@ -25,7 +25,7 @@ const DISK_FRACTION = 1 / 3
 /** Fraction of the limit by which messages that no checkpoint has counted may exceed it. */
 const UNCOUNTED_FRACTION = 1 / 4
 const UNCOUNTED_BYTES_MIN = 4 * 1024 * 1024
-/** Fraction of its quota from which a topic is reported, and retains no further tombstones. */
+/** Fraction of its quota from which a topic is reported, and retains only owed tombstones. */
 const COMPACTED_WARNING_FRACTION = 0.8
 /**
  * Maximum number of pending delayed, timer and transactional values of all topics. Each takes about

@@ -11,7 +11,7 @@ import type { CoreContext } from '../../../core/context.ts'
 import type { LeaderTerm } from '../../../core/leaderTerm.ts'
 import type { PinnedMessages } from '../../../core/pinned.ts'
 import { GroupActivity } from '../../../metadata/groups/index.ts'
-import { compactedBytesFree } from './compaction.ts'
+import { compactedBytesFree, compactedBytesMax } from './compaction.ts'
 
 type Needs = Pick<CoreContext, 'store' | 'storeHost' | 'quotas'>
 
@@ -21,6 +21,16 @@ const POSITIONS_MAX = 8_192
 const EVICTIONS_MAX = 128
 /** Maximum time a tombstone is retained for an inactive group, from its store time, in ms. */
 const TOMBSTONE_MS_MAX = 7 * 86_400_000
+
+/** Bytes that further tombstones of a topic may occupy. */
+export interface TombstoneSpace {
+  readonly forAny: number
+  /**
+   * For those that a group is owed. They may exceed the topic's quota, which rejects its values.
+   * Tombstones are never rejected, so without any limit a flood of them would stop all topics.
+   */
+  readonly forOwed: number
+}
 
 /**
  * Pins the latest message of each key in compacted topics. After relocation the key refers to the
@@ -39,10 +49,13 @@ export function pinnedLastValues(broker: CoreContext): PinnedMessages {
       const isForcible = broker.config.settings.cleanFileForcibly === true
       const activity = isForcible ? undefined : term.find(GroupActivity)
       let copies = 0
-      for (const topic of store.tables.compacted.topics())
-        copies += await append(
-          lastCopies(broker, term, topic, before, compactedBytesFree(broker, topic), activity)
-        )
+      for (const topic of store.tables.compacted.topics()) {
+        const space = {
+          forAny: compactedBytesFree(broker, topic),
+          forOwed: compactedBytesMax(broker) - store.tables.compacted.usage.total
+        }
+        copies += await append(lastCopies(broker, term, topic, before, space, activity))
+      }
       return copies
     }
   }
@@ -51,7 +64,7 @@ export function pinnedLastValues(broker: CoreContext): PinnedMessages {
 /**
  * Yields copies of a compacted topic's latest messages that are stored before a log position.
  *
- * A tombstone is copied once if `freeBytes` allows it: until the trim, a consumer that is not
+ * A tombstone is copied once if `space` allows it: until the trim, a consumer that is not
  * known yet may read the deleted value. It is copied again only while a group has not consumed it.
  * Otherwise its key is removed.
  */
@@ -60,9 +73,10 @@ export async function* lastCopies(
   term: Pick<LeaderTerm, 'execute'>,
   topic: string,
   before: number,
-  freeBytes: number,
+  space: TombstoneSpace,
   activity?: Pick<GroupActivity, 'isActive'>
 ): AsyncGenerator<MessageInput> {
+  let addedBytes = 0
   for (let from = store.tables.trim.position; from < before; ) {
     const positions = await store.lookups.lastMessages.positions(topic, from, before, POSITIONS_MAX)
     from = positions.length < POSITIONS_MAX ? before : positions.at(-1)! + 1
@@ -86,9 +100,10 @@ export async function* lastCopies(
       const bytes = stored.length + COPY_BYTES
       const isWaiting = (group: string) =>
         store.retention.isProtected(topic, group) || activity?.isActive(topic, group, false)
-      const isOwed = freeBytes >= 0 && groups.some(isWaiting)
-      if (isCopy ? isOwed || (groups.length > 0 && isRecent) : bytes <= freeBytes) {
-        if (!isCopy) freeBytes -= bytes
+      const isOwed = groups.some(isWaiting)
+      const fits = addedBytes + bytes <= (isOwed ? space.forOwed : space.forAny)
+      if (isCopy ? isOwed || (groups.length > 0 && isRecent) : fits) {
+        if (!isCopy) addedBytes += bytes
         yield { ...lastCopy(stored, storeHost), account: quotas.storage?.payerOf(stored) }
         continue
       }

@@ -254,24 +254,45 @@ t.test('compacted topics', async t => {
       await client.invoke(RequestCode.DELETE_TOPIC_IN_BROKER, { topic })
   })
 
-  await t.test('keep tombstones only within their quota, and report it', async t => {
+  /** Deletes `count` keys, with tombstones of about 1 200 bytes that `Slow` has not consumed. */
+  const deleteKeys = async (topic: string, count: number): Promise<void> => {
+    // With the retention of these tests, any other group has left.
+    broker.config.update([['protectUnconsumedMessages', 'true']])
+    await client.create(topic)
+    for (let i = 0; i < count; i++) await client.put(topic, `k${i}=1`)
+    await commit(topic, count, 'Slow')
+    for (let i = 0; i < count; i++)
+      await client.put(topic, `k${i}=${'x'.repeat(900)}`, { TOMBSTONE: 'true' })
+    await broker.store.checkpoint()
+  }
+
+  await t.test('keep owed tombstones beyond their quota, and reject values instead', async t => {
+    const { usage } = broker.store.tables.compacted
+    broker.config.update([['maxCompactedBytes', String(usage.total + 20_000)]])
+    await deleteKeys('Owed', 12)
+    for (let round = 0; round < 2; round++) await client.nextTick(broker)
+    t.equal((await client.table('Owed')).split(' ').length, 12)
+    await t.rejects(client.put('Owed', 'a=1'), /exhausted its quota/)
+    await commit('Owed', 24, 'Slow')
+    await client.nextTick(broker)
+    await t.resolves(client.put('Owed', 'a=1'), 'until the group has consumed them')
+    await client.invoke(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Owed' })
+    broker.config.update([['maxCompactedBytes', '0']])
+  })
+
+  await t.test('keep a flood of tombstones only within the limit, and report it', async t => {
     const { usage } = broker.store.tables.compacted
     const max = usage.total + 20_000
     broker.config.update([['maxCompactedBytes', String(max)]])
-    await client.create('Gone')
-    const keys = Array.from({ length: 20 }, (_, i) => `k${i}`)
-    for (const key of keys) await client.put('Gone', `${key}=1`)
-    await commit('Gone', 20, 'Slow')
-    for (const key of keys)
-      await client.put('Gone', `${key}=${'x'.repeat(900)}`, { TOMBSTONE: 'true' })
-    await broker.store.checkpoint()
+    await deleteKeys('Gone', 20)
     t.equal(usage.of('Gone'), 0, 'they make room at once')
     await client.nextTick(broker)
-    t.ok(usage.of('Gone') > 0 && usage.of('Gone') + usage.total <= 0.8 * max)
+    t.ok(usage.of('Gone') > 0 && usage.total <= max)
     const kept = (await client.table('Gone')).split(' ').length
     const lost = broker.store.losses.of('expired')?.topics.find(({ topic }) => topic === 'Gone')
     t.match(lost, { groups: ['Slow'], messages: 20 - kept })
     await client.invoke(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Gone' })
+    broker.config.update([['protectUnconsumedMessages', 'false']])
     broker.config.update([['maxCompactedBytes', '0']])
   })
 
