@@ -51,7 +51,7 @@ export async function planCleanup(context: CleanupContext): Promise<Cleanup> {
   const { limits, canMove, neededBytes, isCrowded, expiredEnd, pinned, moved } = context
   const starts = limits.starts.map(({ firstPosition }) => firstPosition)
   const cuts = [...moved.map(({ end }) => end).filter(end => end <= context.logStart), ...starts]
-  const usual = starts.filter(position => position <= limits.storedUntil)
+  const usual = starts.filter(position => position <= Math.min(limits.storedUntil, limits.heldFrom))
   const capped = usual.slice(0, SEGMENTS_PER_PASS)
   let plan = new Plan(context)
   let cut = 0

@@ -1,6 +1,7 @@
 /** Determines how far the log may be trimmed, whatever its messages are. */
 import type { RaftNode, SegmentInfo } from '../../raft/index.ts'
 import type { Tables } from '../tables/tables.ts'
+import { logPinsOf } from './logPins.ts'
 
 /**
  * Maximum range that is reported as pinned at once, but at least one segment. The disk must hold
@@ -26,6 +27,11 @@ export class TrimLimits {
   readonly starts: readonly SegmentInfo[]
   /** The position beyond which only a full disk justifies a trim: tiered storage lacks the rest. */
   readonly storedUntil: number
+  /**
+   * The position from which expired segments stay for a pin. A repeated cancellation must find the
+   * delayed message that the first one has ended, and that is in no queue which could be moved.
+   */
+  readonly heldFrom: number
   readonly #host: LimitsHost
 
   /** `isUrgent`: the disks are full, so no member's convenience counts. */
@@ -50,6 +56,10 @@ export class TrimLimits {
     )
     // Tiered storage that is configured but not yet started holds back as much as an empty bucket.
     this.storedUntil = tables.tiered.head?.stored ?? (hasBucket ? 0 : Number.POSITIVE_INFINITY)
+    const nowMs = node().timeMs()
+    this.heldFrom = logPinsOf(tables)
+      .filter(({ isForKeys, untilMs }) => !isForKeys && untilMs > nowMs)
+      .reduce((first, { position }) => Math.min(first, position), Number.POSITIVE_INFINITY)
   }
 
   /** Returns limits that allow no trim. */

@@ -37,14 +37,17 @@ async function start(t: Test, settings: Settings) {
   return { broker, moved, client, mq, fill, isTrimmedAfter }
 }
 
-t.test('a deduplication key counts for its own time, and then frees the log', async t => {
-  const { mq, fill, isTrimmedAfter } = await start(t, {})
+t.test('a deduplication key counts for its own time, and then frees its space', async t => {
+  const { broker, mq, fill, isTrimmedAfter } = await start(t, {})
+  const { kept } = broker.store.tables
   const send = () => mq.send('T', 1, { deduplicationKey: 'k', deduplicationWindowMs: 5 * HOUR_MS })
   await send()
   await fill()
-  t.notOk(await isTrimmedAfter(4))
+  t.ok(await isTrimmedAfter(4))
+  await until(() => broker.store.raft.log.startPosition > 0)
   t.ok((await send()).isDuplicate)
-  t.ok(await isTrimmedAfter(2))
+  await isTrimmedAfter(2)
+  t.equal(kept.starts.size, 0)
   t.notOk((await send()).isDuplicate)
 })
 
