@@ -4,7 +4,7 @@ import t from 'tap'
 import { findings } from '../../../src/broker/admin/conditions/index.ts'
 import type { Broker } from '../../../src/broker/index.ts'
 import { newTopic } from '../../../src/broker/metadata/topics/index.ts'
-import { lightQueueOf, RequestCode } from '../../../src/protocol/index.ts'
+import { lightQueueOf, RELEASED_ATTRIBUTE, RequestCode } from '../../../src/protocol/index.ts'
 import { RecordingLogger } from '../../helpers/recordingLogger.ts'
 import { halt, newDirectory, serving, startBroker, TestClient, until } from '../helpers.ts'
 import { PopClient } from '../popClient.ts'
@@ -44,6 +44,15 @@ function commit({ store }: Broker, topic: string, offsets: Record<string, number
   return store.execute({ type: 'setOffsets', offsets: all.map(o => ({ ...o, topic, queueId: 0 })) })
 }
 
+/** Gives up the backlogs of these groups, which would otherwise outlive their segments. */
+async function release(broker: Broker, topic: string, ...groups: string[]): Promise<void> {
+  for (const name of groups) {
+    await broker.groups.ensure(name)
+    const group = { ...broker.groups.find(name)!, attributes: { [RELEASED_ATTRIBUTE]: topic } }
+    await broker.store.execute({ type: 'putGroup', group })
+  }
+}
+
 t.test('messages that expire unconsumed are reported, also after a restart', async t => {
   const logger = new RecordingLogger()
   const settings = { ...expiring, storePathRootDir: newDirectory() }
@@ -53,6 +62,7 @@ t.test('messages that expire unconsumed are reported, also after a restart', asy
   for (const topic of ['Orders', 'Done', 'Broadcast']) await send(client, topic, 5)
   await commit(broker, 'Orders', { billing: 2, mail: 4, audit: 5 })
   await commit(broker, 'Done', { billing: 5 })
+  await release(broker, 'Orders', 'billing', 'mail')
   await expire(client, broker)
   t.match(logger.messages('warn').join(), 'Deleted unconsumed messages after fileReservedTime')
   const reported = ['expiredUnconsumed: 3 messages, such as 3 of Orders (billing, mail)']
@@ -73,6 +83,7 @@ t.test('the next leader knows what the last one deleted', async t => {
   const client = new TestClient(t, leader.address)
   await send(client, 'Orders', 5)
   await commit(leader, 'Orders', { billing: 1 })
+  await release(leader, 'Orders', 'billing')
   await expire(client, leader)
   await group.kill(leader)
   const { leader: next, followers } = await group.settled()
@@ -99,6 +110,7 @@ t.test('lite topics count by their own offsets, under the name of their parent',
   for (const name of ['read', 'half']) await send(client, 'Chats', 4, { __LITE_TOPIC: name })
   await commit(broker, lightQueueOf('Chats', 'read'), { agents: 4 })
   await commit(broker, lightQueueOf('Chats', 'half'), { agents: 1 })
+  await release(broker, 'Chats', 'agents')
   await expire(client, broker)
   t.strictSame(await lossFindings(broker), [
     'expiredUnconsumed: 3 messages, such as 3 of Chats (agents)'
@@ -106,7 +118,8 @@ t.test('lite topics count by their own offsets, under the name of their parent',
 })
 
 t.test('a stuck key counts its own messages, and goes on when they are deleted', async t => {
-  const broker = await startBroker(t, expiring)
+  // Nothing else deletes the backlog of a group that is consuming.
+  const broker = await startBroker(t, { ...expiring, cleanFileForciblyEnable: 'true' })
   await serving(broker)
   const topic = { ...newTopic('Keys', 1), attributes: { 'order.by': 'KEY' } }
   await broker.store.execute({ type: 'putTopic', topic })
