@@ -30,6 +30,7 @@ x-broker: &broker
       dLegerGroup=broker-a
       dLegerPeers=n0-n0:40911;n1-n1:40911;n2-n2:40911
       dLegerSelfId=$$HOSTNAME
+      keepChangedSettings=true
       END
       exec mqbroker -c /tmp/broker.conf
   # A leader forwards for 35 s, until its clients have moved to the next one.

@@ -206,6 +206,7 @@ stringData:
     storePathRootDir=/home/rocketmq/store
     metricsExporterType=PROM
     followStatefulSet=true
+    keepChangedSettings=true
     # Clients connect to a Service that follows the leader, so a stopped leader only has to forward briefly.
     shutdownGraceSeconds=5
     authenticationEnabled=true
@@ -1057,7 +1058,7 @@ spec:
         app.kubernetes.io/instance: ledgermq
         app.kubernetes.io/name: ledgermq
       annotations:
-        checksum/config: fe8d4437ff5d7be512fbf19eb9b442ff927d426e5ed2c4157e7bfc612e491db7
+        checksum/config: 480f074fc853d0d867e10ee37b4a913926d44caa0482351e5361c0d8b04d3faf
         kubectl.kubernetes.io/default-container: broker
         prometheus.io/port: "5557"
         prometheus.io/scrape: "true"

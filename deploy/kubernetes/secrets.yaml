@@ -50,7 +50,7 @@ metadata:
     app.kubernetes.io/version: 0.6.0
     helm.sh/chart: ledgermq-0.6.0
 stringData:
-  configs: '[{"part":"broker","secretKeys":["initAuthenticationUser","innerClientAuthenticationCredentials","raftSecret"],"text":"brokerClusterName=DefaultCluster\nbrokerName=ledgermq\ndLegerGroup=ledgermq\nenableDLegerCommitLog=true\nstorePathRootDir=/home/rocketmq/store\nmetricsExporterType=PROM\nfollowStatefulSet=true\n#
+  configs: '[{"part":"broker","secretKeys":["initAuthenticationUser","innerClientAuthenticationCredentials","raftSecret"],"text":"brokerClusterName=DefaultCluster\nbrokerName=ledgermq\ndLegerGroup=ledgermq\nenableDLegerCommitLog=true\nstorePathRootDir=/home/rocketmq/store\nmetricsExporterType=PROM\nfollowStatefulSet=true\nkeepChangedSettings=true\n#
     Clients connect to a Service that follows the leader, so a stopped leader
     only has to forward
     briefly.\nshutdownGraceSeconds=5\nauthenticationEnabled=true\nauthorizationEnabled=true\nraftSecretRequired=true\nraftTlsKeyPath=/etc/ledgermq-members/tls.key\nraftTlsCertPath=/etc/ledgermq-members/tls.crt\nraftTlsCaPath=/etc/ledgermq-members/ca.crt\nraftTlsRequired=true\n","value":"brokers"},{"part":"namesrv","secretKeys":["initAuthenticationUser","innerClientAuthenticationCredentials","raftSecret"],"text":"","value":"nameServers"},{"part":"proxy","secretKeys":[],"text":"{\"proxyMode\":\"cluster\",\"remotingAccessAddr\":\"ledgermq-proxy.default.svc\",\"rocketMQClusterName\":\"DefaultCluster\"}","value":"proxies"}]'

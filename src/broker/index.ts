@@ -2,6 +2,7 @@ export { handleProbe } from './admin/probes.ts'
 export { Broker } from './broker.ts'
 export { relayKeysOf } from './cluster/forward/index.ts'
 export {
+  ChangedSettings,
   configKeys,
   IMPORTANT_KEYS,
   keySpec,

@@ -1,5 +1,6 @@
 import { type Disk, editText, Mutex, replaceFile } from '../../platform/index.ts'
 import { changePropertiesFile } from '../../protocol/index.ts'
+import type { ChangedSettings } from './changedSettings.ts'
 
 /** The file given with `-c` cannot be read or written. The change itself is in effect. */
 export class ConfigFileError extends Error {
@@ -20,6 +21,8 @@ export class ConfigFileError extends Error {
  */
 export class ConfigFile {
   readonly path: string
+  /** Receives the changes too, if this file is generated at each start. */
+  kept: ChangedSettings | null = null
   readonly #disk: Disk
   /** Changes of a failed write, included in the next one. */
   readonly #pending = new Map<string, string>()
@@ -42,6 +45,9 @@ export class ConfigFile {
   async #write(): Promise<void> {
     if (this.#pending.size === 0) return
     const changes = [...this.#pending]
+    await this.kept?.save(changes).catch((error: unknown) => {
+      throw new ConfigFileError(this.kept!.path, { cause: error })
+    })
     try {
       const bytes = await this.#disk.readFile(this.path)
       const changed = editText(bytes, text => changePropertiesFile(text, changes))

@@ -1,3 +1,4 @@
+export { ChangedSettings } from './changedSettings.ts'
 export { ConfigFileError } from './configFile.ts'
 export { IMPORTANT_KEYS } from './importantKeys.ts'
 export {

@@ -53,6 +53,11 @@ export const ownKeys = {
     0,
     65_535
   ),
+  keepChangedSettings: booleanKey(
+    false,
+    'start',
+    'For a file that is generated at each start: changes at run time are also saved in storePathRootDir, and last until the file sets another value.'
+  ),
   followStatefulSet: booleanKey(
     false,
     'start',

@@ -9,7 +9,8 @@ const OWN = [
   /^(brokerId|brokerRole|regionId|metricsLabel|raftJoin|(enableDLeger|dLeger).*)$/,
   /^(rocketmqHome|brokerConfigPath|storePathRootDir|aclPlainFile|appliedClusterSettings)$/,
   /^disk.*Ratio$|(CacheBytes|BytesPerSecond)$|^(forwardHoldMaxBytes|warmMapedFileEnable)$/,
-  /^(shutdownGraceSeconds|trustRestoredUsers|uniqueQueueOffsets|raftPreviousSecret)$/
+  /^(shutdownGraceSeconds|trustRestoredUsers|uniqueQueueOffsets|raftPreviousSecret)$/,
+  /^keepChangedSettings$/
 ]
 /** Secrets and paths, of which only the presence is compared. */
 const PRESENCE = /(Path|Secret|Key|Credentials)$|^initAuthenticationUser$/

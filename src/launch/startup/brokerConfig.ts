@@ -1,4 +1,4 @@
-import { configKeys, LiveConfig } from '../../broker/index.ts'
+import { ChangedSettings, configKeys, LiveConfig } from '../../broker/index.ts'
 import type { Platform } from '../../platform/index.ts'
 import type { Environment } from './environment.ts'
 import { type DataKey, readSettingsFile } from './settingsFiles.ts'
@@ -60,17 +60,20 @@ export async function openBrokerConfig(
     if (namesrvAddr !== undefined) entries.set('namesrvAddr', namesrvAddr)
     return entries
   }
-  const config = new LiveConfig(
-    await read(store),
-    {
-      rocketmqHome: environment.rocketmqHome,
-      storePathRootDir: defaultRoot,
-      ...(configFile === undefined ? {} : { brokerConfigPath: configFile })
-    },
-    platform
-  )
+  const defaults = {
+    rocketmqHome: environment.rocketmqHome,
+    storePathRootDir: defaultRoot,
+    ...(configFile === undefined ? {} : { brokerConfigPath: configFile })
+  }
+  const entries = await read(store)
+  const ofFile = new LiveConfig(entries, defaults, platform)
+  const changed = ofFile.values.keepChangedSettings
+    ? await ChangedSettings.open(platform.disk, ofFile.settings.rootDirectory, entries)
+    : null
+  const config = changed ? new LiveConfig(changed.applyTo(entries), defaults, platform) : ofFile
+  if (config.file !== null) config.file.kept = changed
   // A pipe can be read only once.
   if (configFile !== undefined && !/^\/(dev\/(fd|stdin)|proc)\b/.test(configFile))
-    config.reread = read
+    config.reread = changed ? async () => changed.applyTo(await read()) : read
   return config
 }

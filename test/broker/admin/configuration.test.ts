@@ -201,3 +201,27 @@ t.test('an address that the machine has lost is named, one that it never had is 
   addresses = ['192.0.2.1']
   t.equal(await details(own!, 'addressUnusable'), undefined)
 })
+
+t.test(
+  'changes outlive a file that is generated at each start, until it sets them anew',
+  async t => {
+    const root = newDirectory()
+    mkdirSync(root, { recursive: true })
+    const path = `${root}/broker.conf`
+    const start = (lines = ''): Promise<LiveConfig> => {
+      writeFileSync(path, `storePathRootDir=${root}\nkeepChangedSettings=true\n${lines}`)
+      return readConfig(path)
+    }
+    const first = await start()
+    const changes = { fileReservedTime: '720', maxTopics: '7', objectStoreSecretKey: 'secret' }
+    await first.file!.save(first.update(Object.entries(changes)).changed)
+    await readConfig(path)
+    const second = await start()
+    t.match(second.values, { fileReservedTime: 720, maxTopics: 7, objectStoreSecretKey: /^$/ })
+    t.strictSame((await second.configured()).pending, [])
+    t.match((await start('fileReservedTime=100')).values, { fileReservedTime: 100, maxTopics: 7 })
+    t.equal((await start()).values.fileReservedTime, 72, 'a superseded change does not return')
+    writeFileSync(`${root}/changed-settings.json`, '{')
+    await t.rejects(start(), /changed-settings.json is damaged/)
+  }
+)

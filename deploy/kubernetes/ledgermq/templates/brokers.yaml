@@ -9,6 +9,7 @@ enableDLegerCommitLog=true
 storePathRootDir=/home/rocketmq/store
 metricsExporterType=PROM
 followStatefulSet=true
+keepChangedSettings=true
 # Clients connect to a Service that follows the leader, so a stopped leader only has to forward briefly.
 shutdownGraceSeconds=5
 {{- if not (or (include "ledgermq.generatedTlsSecret" (first .)) (include "ledgermq.generatedMemberSecret" (first .))) }}
