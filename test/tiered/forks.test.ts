@@ -54,7 +54,7 @@ t.test('both branches go on in one bucket, and each reads its own messages', asy
 t.test('a full disk costs no segment that the folder before has', t =>
   onCluster(t, {}, async fixture => {
     const { cluster, bucket, store } = fixture
-    fixture.leader.config.update([['tieredStoreDiskFullPolicy', 'DELETE_ANY']])
+    fixture.leader.config.update([['cleanFileForciblyEnable', 'true']])
     await fixture.send('T', MANY)
     await fixture.until('stored', () => store.tables.tiered.head!.stored >= 3 * SEGMENT_BYTES)
     bucket.faults.add('away')

@@ -54,21 +54,19 @@ async function loseFiles(fixture: Fixture, part: string): Promise<WritableStore>
   return fixture.storeOf(follower)
 }
 
-t.test('a trim waits for the bucket, and a full disk costs no protected message', t =>
+t.test('a trim waits for the bucket, and a full disk costs not even a consumed message', t =>
   onCluster(t, {}, async fixture => {
-    fixture.leader.config.update([['protectUnconsumedMessages', 'true']])
     const count = await outage(fixture)
     const { position } = fixture.store.tables.trim
     t.equal(await fixture.store.cleanExpired(), false)
-    await commit(fixture.store, 0)
+    await commit(fixture.store, count)
     shrinkDisks(fixture)
     await fixture.until('the operator is told', async () => {
       const found = await fixture.conditions()
       return 'tieredBacklogFillsDisk' in found && 'tieredUploadLag' in found
     })
     t.match(await fixture.conditions(), {
-      tieredBacklogFillsDisk: /protected backlog of T \(G\)/,
-      backlogFillsDisk: /^T \(G\): /,
+      tieredBacklogFillsDisk: /only copy: .* cleanFileForciblyEnable=true/,
       tieredUploadLag: /connection refused/
     })
     t.equal(fixture.store.tables.trim.position, position)
@@ -79,8 +77,9 @@ t.test('a trim waits for the bucket, and a full disk costs no protected message'
   })
 )
 
-t.test('a full disk drops consumed segments; every member skips the gap', t =>
+t.test('with cleanFileForciblyEnable a full disk makes a gap, which every member skips', t =>
   onCluster(t, {}, async fixture => {
+    fixture.leader.config.update([['cleanFileForciblyEnable', 'true']])
     const count = await outage(fixture)
     await commit(fixture.store, count)
     shrinkDisks(fixture)
@@ -106,18 +105,33 @@ t.test('a full disk drops consumed segments; every member skips the gap', t =>
   })
 )
 
-t.test('the operator may choose sends over unconsumed messages, or tiered storage over sends', t =>
+t.test('the operator may choose sends over unconsumed messages', t =>
   onCluster(t, {}, async fixture => {
-    await commit(fixture.store, await outage(fixture))
-    fixture.leader.config.update([['tieredStoreDiskFullPolicy', 'REJECT_SENDS']])
+    await outage(fixture)
+    await commit(fixture.store, 0)
     shrinkDisks(fixture)
     await fixture.until('it is rejected', () => fixture.store.tiered.blocker !== null)
-    t.match(fixture.store.tiered.blocker, /REJECT_SENDS/)
     t.equal(fixture.store.losses.of('gap'), null)
-    await commit(fixture.store, 0)
-    fixture.leader.config.update([['tieredStoreDiskFullPolicy', 'DELETE_ANY']])
+    t.notOk('backlogFillsDisk' in (await fixture.conditions()), 'releasing G would not help')
+    fixture.leader.config.update([['cleanFileForciblyEnable', 'true']])
     await fixture.until('there is a gap', () => fixture.store.losses.of('gap') !== null)
     t.match(fixture.store.losses.of('disk')?.topics, [{ topic: 'T', groups: ['G'] }])
+  })
+)
+
+t.test("a full disk deletes what has outlived the bucket's retention, unless it is owed", t =>
+  onCluster(t, { reservedMs: 20_000 }, async fixture => {
+    fixture.leader.config.update([['protectUnconsumedMessages', 'true']])
+    await commit(fixture.store, 0)
+    const count = await outage(fixture)
+    await fixture.cluster.scheduler.delay(21_000)
+    shrinkDisks(fixture)
+    await fixture.until('it is rejected', () => fixture.store.tiered.blocker !== null)
+    t.equal(fixture.store.tiered.blocker, 'they have the backlog of T (G)')
+    t.equal(fixture.store.losses.of('gap'), null)
+    await commit(fixture.store, count)
+    await fixture.until('there is a gap', () => fixture.store.losses.of('gap') !== null)
+    t.equal(fixture.store.losses.of('disk'), null)
   })
 )
 
@@ -181,6 +195,8 @@ t.test('a compacted topic keeps its last values on the disks, and needs no bucke
 t.test('expired segments are removed from queues and bucket, and the operator is notified', t =>
   onCluster(t, { reservedMs: 20_000, pointMs: 2_000 }, async fixture => {
     const { cluster, bucket } = fixture
+    const released = { groupName: 'G', attributes: { 'backlog.released.topics': 'T' } }
+    await fixture.store.execute({ type: 'putGroup', group: released as unknown as GroupSettings })
     await commit(fixture.store, 0)
     await fixture.send('T', MANY)
     await fixture.offload()
@@ -205,6 +221,33 @@ t.test('expired segments are removed from queues and bucket, and the operator is
     const [oldest] = await readPoints(target)
     t.ok((await planBackupRestore(target, oldest!.timeMs)).manifest.start.position >= position)
     t.equal(Number(bucket.names(`${folder}/state`)[0]!.slice(0, 20)), oldest!.index)
+  })
+)
+
+t.test('segments stay in the bucket for a backlog, and for a longer reserve.time', t =>
+  onCluster(t, { reservedMs: 5_000, pointMs: 2_000 }, async fixture => {
+    const { store, cluster } = fixture
+    const setHours = (name: string, hours: number): Promise<unknown> => {
+      const topic = { ...newTopic(name, 1), attributes: { 'reserve.time': String(hours) } }
+      return store.execute({ type: 'putTopic', topic })
+    }
+    const startOf = async (topic: string): Promise<number> => {
+      await cluster.scheduler.delay(10_000)
+      await store.cleanExpired()
+      return store.queues.minOffset(topic, 0)
+    }
+    for (const topic of ['Empty', 'Audit']) await setHours(topic, 24)
+    await commit(store, 0)
+    for (const topic of ['T', 'Audit', 'Filler']) await fixture.send(topic, MANY)
+    await fixture.offload()
+    t.equal(await startOf('T'), 0)
+    t.match(await fixture.conditions(), { backlogHoldsLog: /^T \(G\)$/ })
+    await commit(store, MANY)
+    t.ok((await startOf('T')) > 0)
+    t.strictSame(await readAll(store, 'Audit'), names('Audit', 0, MANY))
+    t.notOk('backlogHoldsLog' in (await fixture.conditions()))
+    await store.execute({ type: 'deleteTopic', topic: 'Audit' })
+    t.ok((await startOf('Filler')) > 0, 'a topic without messages holds nothing')
   })
 )
 

@@ -46,14 +46,14 @@ export const conditionsCodes: LogCodes = {
     summary:
       'Segments that are not uploaded to tiered storage fill the disks, so sends will be rejected (`tieredBacklogFillsDisk`).',
     remedy:
-      'Repair the uploads now. Alternatively, enlarge the disks, start the consumer groups in the details, or run `mqadmin releaseBacklog` for them.'
+      'Repair the uploads now. Alternatively, enlarge the disks, or allow a gap with `cleanFileForciblyEnable=true`.'
   },
   LMQ4008: {
     level: 'warn',
     summary:
       'Messages were deleted to free disk space before they were uploaded to tiered storage (`tieredGap`).',
     remedy:
-      'The gap is permanent. Provide disk capacity for longer outages, or set `cleanFileForciblyEnable=false`.'
+      'The gap is permanent. Provide disk capacity for longer outages, and remove `cleanFileForciblyEnable=true`.'
   },
   LMQ4009: {
     level: 'warn',

@@ -329,13 +329,10 @@ export function compileSettings(values: ConfigValues, platform: Platform): Setti
     tieredReservedMs: values.tieredStoreFileReservedTime * MS_PER_HOUR || Number.POSITIVE_INFINITY,
     diskMaxUsedPercent: Math.min(95, Math.max(10, values.diskMaxUsedSpaceRatio)),
     cleanFileForcibly:
-      values.tieredStoreDiskFullPolicy === 'REJECT_SENDS'
-        ? false
-        : values.cleanFileForciblyEnable === ''
-          ? null
-          : /^true\s*$/i.test(values.cleanFileForciblyEnable),
-    protectsAllGroups:
-      values.protectUnconsumedMessages || values.tieredStoreDiskFullPolicy === 'DELETE_CONSUMED',
+      values.cleanFileForciblyEnable === ''
+        ? null
+        : /^true\s*$/i.test(values.cleanFileForciblyEnable),
+    protectsAllGroups: values.protectUnconsumedMessages,
     diskForcePercent: Math.min(98, Math.max(30, values.diskSpaceCleanForciblyRatio)),
     diskFullPercent: Math.min(99, Math.max(35, values.diskSpaceWarningLevelRatio)),
     delayLevelsMs: delayLevelsMs ?? [],

@@ -43,8 +43,7 @@ const PLAIN_TEXTS: readonly string[] = ['deleteWhen', 'messageDelayLevel', 'pref
 const EXPOSING =
   /Port$|^raft|^enableDLeger|^broker(Id|Role)$|^metricsExporterType$|tls|proxyProtocol/i
 /** Keys that protect accounts from each other, and from clients without an account. */
-const ISOLATING =
-  /^(protectUnconsumedMessages|tieredStoreDiskFullPolicy|accountsLeaseMillis)$|anonymous/i
+const ISOLATING = /^(protectUnconsumedMessages|accountsLeaseMillis)$|anonymous/i
 
 /** Returns whether only a super user may change a key. A new text key needs one by default. */
 export function needsSuperUser(name: string): boolean {

@@ -1,6 +1,5 @@
 import {
   ascii,
-  enumKey,
   intKey,
   type Keys,
   longKey,
@@ -38,12 +37,6 @@ export const tieredKeys = {
     0,
     'now',
     'Retention in tiered storage, h; 0: no limit. fileReservedTime is the retention on the disks.'
-  ),
-  tieredStoreDiskFullPolicy: enumKey(
-    ['DELETE_CONSUMED', 'REJECT_SENDS', 'DELETE_ANY'],
-    'DELETE_ANY',
-    'now',
-    'DELETE_CONSUMED is the same as protectUnconsumedMessages=true, and REJECT_SENDS as cleanFileForciblyEnable=false.'
   ),
   objectStoreEncryption: protecting(
     stringKey(

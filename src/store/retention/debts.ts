@@ -3,7 +3,13 @@
  * outlives the broker's retention, and a full disk deletes it only if its reader has left.
  */
 import { endOfTick, pushTo } from '../../platform/index.ts'
-import { isOfTool, liteTopicOf, resolverOf, retryTopic } from '../../protocol/index.ts'
+import {
+  isOfTool,
+  liteTopicOf,
+  resolverOf,
+  retryTopic,
+  timeToLiveMs
+} from '../../protocol/index.ts'
 import { LIGHT_QUEUES } from '../metadata/moved.ts'
 import { offsetsKey } from '../metadata/offsets.ts'
 import type { ReadableQueue } from '../read/readableQueues.ts'
@@ -46,6 +52,8 @@ export interface DebtQuery {
   readonly before: number
   /** See `Activity.isActive`. */
   readonly byWallClock: boolean
+  /** A retention, ms. If it is set, the topics with a longer `reserve.time` count as debts too. */
+  readonly reservedMs?: number
 }
 
 /** Resolves to the debts of readers, in no order. Visits all queues. */
@@ -105,6 +113,7 @@ class DebtSearch {
       this.#searchKeys()
       await this.#searchResolvers()
       await this.#searchOtherReaders()
+      await this.#searchReserveTimes()
     }
     return { all: [...this.#ofQueues, ...this.#ofTopics.values()], read: this.#read }
   }
@@ -165,6 +174,20 @@ class DebtSearch {
       if (target === null) continue
       this.#read.add(target.topic)
       await this.#addFrom(target, offset, { kind, group, hasLeft })
+    }
+  }
+
+  async #searchReserveTimes(): Promise<void> {
+    const { readable, tables } = this.#host
+    const { reservedMs } = this.#query
+    if (reservedMs === undefined) return
+    for (const topic of readable.topics()) {
+      if (timeToLiveMs(tables.topics.get(topic)) <= reservedMs) continue
+      for (const queueId of readable.queueIds(topic)) {
+        const target = this.#targetOf(topic, queueId)
+        if (target !== null)
+          await this.#addFrom(target, 0, { kind: 'reserveTime', group: '', hasLeft: false })
+      }
     }
   }
 

@@ -200,7 +200,8 @@ export class Retention {
 
   /**
    * Resolves to what a full disk may not delete while `mayRejectSends`: the log from `position` on,
-   * which is infinite unless `cleanFileForcibly` is false, and the debts from their segments on.
+   * which is infinite unless `cleanFileForcibly` is false or there is a bucket, and the debts from
+   * their segments on.
    */
   async undeletable(): Promise<{ position: number; backlogs: Debt[] }> {
     const { node, tables } = this.#host
@@ -215,7 +216,7 @@ export class Retention {
     const unexpired = segments.find(({ lastTimeMs }) => lastTimeMs >= expiredMs) ?? segments.at(-1)
     return {
       position:
-        cleanFileForcibly === false
+        cleanFileForcibly === false || tables.tiered.isOn
           ? Math.max(from, unexpired?.firstPosition ?? 0)
           : Number.POSITIVE_INFINITY,
       backlogs: oldestByReader(all.filter(({ hasLeft }) => !hasLeft)).map(debt => ({
@@ -493,16 +494,14 @@ export class Retention {
     })
   }
 
-  /** Deletes the segments that tiered storage has, or those that a full disk cannot keep. */
+  /** Deletes the segments that tiered storage has, or those that a full disk may give up. */
   async #trimUploaded(manual: boolean, neededBytes: number): Promise<boolean> {
     const { tables } = this.#host
     const limits = new TrimLimits(this.#host, neededBytes > 0)
     const { segments, starts, storedUntil } = limits
     const extent = this.#extent(limits, 0, neededBytes)
-    const before = Math.max(extent.requiredStart, extent.endPosition - extent.capacityBytes / 2)
-    const query = { from: storedUntil, before, byWallClock: manual || this.#areClocksStable }
-    const { all } = await readersDebts(this.#host, this.#settings, query)
-    this.backlogs = { ...reportOfLog(all, extent), holding: this.tiered!.keptFor }
+    // A segment stays until it is uploaded, so no reader is to blame for a full disk.
+    this.backlogs = { ...NO_BACKLOGS, holding: this.tiered!.keptFor }
     const expiredEnd = Math.min(storedUntil, await this.#expiredInLog(segments, manual))
     const fitting = starts.find(each => each.firstPosition >= extent.requiredStart) ?? starts.at(-1)
     const forced = neededBytes > 0 ? (fitting?.firstPosition ?? 0) : 0

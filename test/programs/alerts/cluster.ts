@@ -115,8 +115,7 @@ export class Cluster extends GroupLauncher {
     this.#tieredKeys = {
       ...tieredKeys(this.objects.url),
       fileReservedTime: '0',
-      cleanFileForciblyEnable: '',
-      tieredStoreDiskFullPolicy: 'REJECT_SENDS'
+      cleanFileForciblyEnable: ''
     }
     await this.kill(...IDS)
     for (const id of IDS) this.run(id)

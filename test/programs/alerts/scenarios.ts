@@ -257,9 +257,8 @@ export const scenes: Record<string, (fixture: Fixture) => Promise<void>> = {
     const shrink = async () => resize(cluster, IDS, tightMib(cluster, leader))
     await fire([condition('tieredBacklogFillsDisk', leader)], shrink, shrink)
     await cluster.set('lossWarningHours', 24)
-    await fire([condition('tieredGap')], () =>
-      cluster.set('tieredStoreDiskFullPolicy', 'DELETE_ANY')
-    )
+    await fire([condition('tieredGap')], () => cluster.set('cleanFileForciblyEnable', 'true'))
+    await cluster.set('cleanFileForciblyEnable', '')
     resize(cluster, IDS, DISK_MIB)
     await objects.start()
     assert.equal(String((await read()).messages[0]?.body), 'old')

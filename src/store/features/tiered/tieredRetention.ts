@@ -1,7 +1,8 @@
 /**
  * Retention for a group with tiered storage (docs/operating/tiered-storage.md). Segments are
  * deleted locally without data loss once they are uploaded. Messages are lost permanently when they
- * expire in the bucket, or in a gap.
+ * expire in the bucket, or in a gap. A gap needs the operator's consent: sends resume after an
+ * outage of the bucket, but nothing can fill a gap.
  */
 
 import type { SegmentInfo } from '../../../raft/index.ts'
@@ -15,6 +16,9 @@ import type { Loss, Losses } from '../../retention/losses.ts'
 import { type CountingHost, lossesOfTrim } from '../../retention/unconsumed.ts'
 import type { TrimVerifier } from '../../tieredService.ts'
 import type { StoredSegment } from './tiered.ts'
+
+/** These are meant to outlive the bucket's retention, so the operator is not warned of them. */
+const EXPECTED_DEBTS: readonly Debt['kind'][] = ['deadLetters', 'reserveTime']
 
 export interface TieredSettings extends PolicySettings {
   /** Infinite for no limit. */
@@ -65,7 +69,7 @@ export class TieredRetention {
     if (to === from || (to < whole.indexedPosition && !this.#settings.tieredEnds)) return false
     const query = { from, before: this.#settings.tieredEnds ? from : to, byWallClock }
     const held = await this.#debts(query)
-    this.keptFor = backlogsText(held.filter(({ kind }) => kind !== 'deadLetters'))
+    this.keptFor = backlogsText(held.filter(({ kind }) => !EXPECTED_DEBTS.includes(kind)))
     if (held[0] !== undefined) to = tables.tiered.segmentAt(held[0].position)?.firstPosition ?? from
     if (to <= from) return false
     if (!this.#isUnpinned(to)) return false
@@ -132,7 +136,7 @@ export class TieredRetention {
     const end = tables.tiered.endOf(tables.tiered.segmentAt(from)!)
     // Its losses cannot be counted, so only the operator may give it up.
     const isForced = isStalled && this.#settings.cleanFileForcibly === true
-    if (!isForced || (await this.#obstacle(from, end)) !== null) {
+    if (!isForced || !this.#isUnpinned(end)) {
       this.blocker = `the bucket has lost objects of the segment at ${from}; cleanFileForciblyEnable=true gives it up`
       return from
     }
@@ -142,14 +146,16 @@ export class TieredRetention {
     return end
   }
 
-  /** Deletes segments that are not uploaded, as far as the operator's policy allows. */
+  /** Deletes segments that are not uploaded, if the operator allows it or they have expired. */
   async #makeGap(starts: readonly SegmentInfo[], stored: number): Promise<boolean> {
     const { tables, losses, logger } = this.#host
     const from = tables.tiered.gapLosesAll ? tables.keptFrom(0) : stored
+    const isForced = this.#settings.cleanFileForcibly === true
     let blocker: string | null = null
     for (let count = starts.length; count > 0; count >>= 1) {
       const { firstIndex: index, firstPosition: position } = starts[count - 1]!
-      blocker = await this.#obstacle(from, position)
+      blocker = isForced ? null : await this.#obstacle(from, position)
+      if (blocker === null && !this.#isUnpinned(position)) blocker = 'POP messages are in flight'
       if (blocker !== null) continue
       const lost = await lossesOfTrim(this.#host, { from, early: from, to: position })
       this.blocker = null
@@ -162,19 +168,30 @@ export class TieredRetention {
     return false
   }
 
-  /** Resolves to why a full disk may not delete the last copy of this range; null if it may. */
+  /**
+   * Resolves to why a full disk may not delete a range that is not uploaded; null if it may. That
+   * is so only if the bucket's retention would delete the range right after its upload.
+   */
   async #obstacle(from: number, before: number): Promise<string | null> {
-    const settings = this.#settings
-    if (settings.cleanFileForcibly === false)
-      return 'cleanFileForciblyEnable is false, or tieredStoreDiskFullPolicy is REJECT_SENDS'
+    const { tables, node } = this.#host
+    const nowMs = node().timeMs()
+    const last = node()
+      .segments()
+      .findLast(({ firstPosition }) => firstPosition < before)
+    const isExpired =
+      last !== undefined && last.lastTimeMs + this.#settings.tieredReservedMs < nowMs
+    if (!isExpired || firstPinned(tables, nowMs) < before)
+      return 'they are the only copy: repair the uploads, add disk space, or allow a gap with cleanFileForciblyEnable=true'
     const debts = await this.#debts({ from, before, byWallClock: false })
     const owed = backlogsText(debts.filter(({ hasLeft }) => !hasLeft))
-    if (owed !== null) return `they have the backlog of ${owed}`
-    return this.#isUnpinned(before) ? null : 'POP messages are in flight'
+    return owed === null ? null : `they have the backlog of ${owed}`
   }
 
+  /** Resolves to the oldest debt of each reader, and of each long `reserve.time`, oldest first. */
   async #debts(query: DebtQuery): Promise<Debt[]> {
-    return oldestByReader((await readersDebts(this.#host, this.#settings, query)).all)
+    const reservedMs = this.#settings.tieredReservedMs
+    const { all } = await readersDebts(this.#host, this.#settings, { ...query, reservedMs })
+    return oldestByReader(all)
   }
 
   /**

@@ -31,7 +31,7 @@ t.test('Update on the cluster reaches neither dangerous settings nor backups', a
   const dangerous = `authenticationEnabled=false aclEnable=true authorizationWhitelist=25
     storePathRootDir=/tmp objectStoreEndpoint=http://a namesrvAddr=a:1 leaderAddress=a:1 listenPort=1
     raftSecretRequired=false initAuthenticationUser={} protectUnconsumedMessages=false
-    maxAnonymousConnections=1 tieredStoreDiskFullPolicy=DELETE_ANY`
+    maxAnonymousConnections=1 cleanFileForciblyEnable=true`
   for (const line of dangerous.split(/\s+/))
     t.equal(await set(tuner, `maxTopics=99\n${line}`), NO_PERMISSION, line)
   t.not(broker.config.values.maxTopics, 99)
