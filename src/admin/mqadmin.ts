@@ -74,6 +74,7 @@ import { queryMsgTraceById } from './messages/traceCommand.ts'
 import { abandonedTransactions } from './messages/transactionCommand.ts'
 import * as lite from './topics/liteCommands.ts'
 import { getNamespaces, setNamespaces } from './topics/namespaceCommands.ts'
+import { setRetention } from './topics/retentionCommands.ts'
 import { spreadTopics } from './topics/spreadCommand.ts'
 import * as staticTopics from './topics/staticTopicCommands.ts'
 import * as topics from './topics/topicCommands.ts'
@@ -103,6 +104,7 @@ const SECTIONS: Sections = {
     topicQueries.topicRoute,
     topicQueries.topicClusterList,
     topics.updateTopicPerm,
+    setRetention,
     lists.updateTopicList,
     topics.updateOrderConf,
     staticTopics.updateStaticTopic,

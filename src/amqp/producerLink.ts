@@ -154,7 +154,9 @@ export class ProducerLink {
   }
 
   rejected(delivery: Delivery, { code, reason }: StoreRejection): void {
-    const condition = code === ResponseCode.FLOW_CONTROL ? OVER_QUOTA : 'amqp:precondition-failed'
+    const isLimit =
+      code === ResponseCode.FLOW_CONTROL || code === ResponseCode.SERVICE_NOT_AVAILABLE
+    const condition = isLimit ? OVER_QUOTA : 'amqp:precondition-failed'
     this.#reject(delivery, null, reason.includes(USER_DENIED) ? UNAUTHORIZED : condition, reason)
   }
 

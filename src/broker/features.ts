@@ -27,7 +27,7 @@ import type { SharesMetadata } from './features/cluster/clusterMetadata/index.ts
 import { divertedSends } from './features/cluster/forwarding/divertedSends.ts'
 import { SlaveAckWaiter } from './features/cluster/slaves/index.ts'
 import { assignmentHandlers, requestModeKind } from './features/consuming/assignment/index.ts'
-import { addedTopics, keptBacklogs } from './features/consuming/backlogs/index.ts'
+import { addedTopics, keptBacklogs, RejectedSends } from './features/consuming/backlogs/index.ts'
 import { CancelService } from './features/consuming/cancel/index.ts'
 import { SharedPulls } from './features/consuming/changedFilters/sharedPulls.ts'
 import { skippedMessageHandlers } from './features/consuming/changedFilters/skippedMessages.ts'
@@ -107,7 +107,8 @@ export function createFeatures(broker: Whole, fail: (reason: string) => void): F
   const { secrets, access } = broker
   const sends = new SendPath(broker)
   const copies = SlaveAckWaiter.of(broker)
-  const jobs = new JobSends(broker, sends, copies)
+  const rejected = new RejectedSends(broker, sends.validator.stages)
+  const jobs = new JobSends(broker, sends, copies, rejected)
   const pulls = new PullPath(broker)
   const timers = new TimerService(broker)
   const pops = new PopService(broker)
@@ -171,6 +172,7 @@ export function createFeatures(broker: Whole, fail: (reason: string) => void): F
       )
     },
     { send: steeredSends(broker.gate) },
+    rejected,
     { send: new CompactedSends(broker) },
     // Precedes the stages that record a message's queue in its properties.
     { send: prioritySends },

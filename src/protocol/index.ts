@@ -94,6 +94,7 @@ export {
   hasPriorities,
   keepsOrder,
   kindConflict,
+  RESERVE_TIME,
   TOPIC_KINDS,
   type TopicFeature,
   type TopicKind,

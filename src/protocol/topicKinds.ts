@@ -8,7 +8,7 @@ import { TYPE_ATTRIBUTE, topicTypeOf } from './messages/messageTypes.ts'
 import { DLQ_PREFIX, isGroupTopic, isSystemTopic } from './names.ts'
 
 /** In hours, as RocketMQ's `FlatMessageFile.getFileReservedHours` reads it. */
-const RESERVE_TIME = 'reserve.time'
+export const RESERVE_TIME = 'reserve.time'
 
 /** The settings that determine a topic's kind. */
 export interface TopicKindSettings {

@@ -47,7 +47,7 @@ export async function commandLines(t: Test) {
     updateOrderConf -t Orders -m put -v b:1; updateOrderConf; updateOrderConf -t Orders -m delete
     updateTopicPerm; updateTopicPerm -b ${address} -t TopicTest -p 6; updateSubGroup; clearSkippedMessages
     getConsumerConfig; setConsumeMode; cloneGroupOffset; resetOffsetByTime
-    setNamespaces; getNamespaces
+    setNamespaces; getNamespaces; setRetention; setRetention -t Orders -r default
     protectBacklog; releaseBacklog; protectBacklog -g shipping -e false
     resetOffsetByTime -g shipping -t Orders -s now -b ${address} -q 0; skipAccumulatedMessage; deleteSubGroup
     consumerProgress; consumerProgress -n ${nameServers}; consumerProgress -g billing -s true

@@ -17,7 +17,7 @@ const WITHOUT_COLUMN = {
   'acts on a pending retry, job or transaction, and is tested with it':
     'retryMessage skipMessage abortMessage deliverMessageNow removeRepeatingJob abandonedTransactions',
   'changes a setting, and neither messages nor the position of a running group':
-    'updateTopicPerm updateOrderConf updateAclConfig updateQuota setConsumeMode cloneGroupOffset releaseBacklog setNamespaces'
+    'updateTopicPerm updateOrderConf updateAclConfig updateQuota setConsumeMode cloneGroupOffset releaseBacklog setRetention setNamespaces'
 }
 
 t.test('each kind of topic has a row for our client and for gRPC, with all its cells', async t => {

@@ -42,6 +42,8 @@ export function reasonOfRejection({ code }: StoreRejection): Reason {
   if (code === ResponseCode.NO_PERMISSION) return Reason.NOT_AUTHORIZED
   if (code === ResponseCode.SYSTEM_BUSY || code === ResponseCode.FLOW_CONTROL)
     return Reason.QUOTA_EXCEEDED
+  // The topic's backlog has used up its share of the disks.
+  if (code === ResponseCode.SERVICE_NOT_AVAILABLE) return Reason.QUOTA_EXCEEDED
   if (code === ResponseCode.MESSAGE_ILLEGAL) return Reason.IMPLEMENTATION_SPECIFIC
   return code === ResponseCode.TOPIC_NOT_EXIST ? Reason.TOPIC_INVALID : Reason.UNSPECIFIED
 }

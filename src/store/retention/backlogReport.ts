@@ -20,6 +20,12 @@ const CAUSES: Partial<Record<Debt['kind'], string>> = {
   policy: 'cleanFileForciblyEnable=false'
 }
 
+/** The oldest debt of a topic whose sends are rejected. */
+export interface RejectingDebt extends Debt {
+  /** What the topic owes to all readers. */
+  readonly owedBytes: number
+}
+
 /** Each text names readers with their topics, and is null if there is none. */
 export interface BacklogReport {
   /** Their backlogs have outlived the broker's retention, or occupy half of the capacity. */
@@ -34,7 +40,7 @@ export interface BacklogReport {
    * The topics whose sends are rejected, each with its oldest debt. `MARKERS_TOPIC` stands for the
    * sends with deduplication keys, and `LIGHT_QUEUES` for those to light message queues.
    */
-  readonly rejected: ReadonlyMap<string, Debt>
+  readonly rejected: ReadonlyMap<string, RejectingDebt>
 }
 
 export const NO_BACKLOGS: BacklogReport = {
@@ -78,15 +84,23 @@ export function backlogsText(
   return listText(texts, GROUPS_MAX, '; ') || null
 }
 
-/** Reports on a group that moves messages, where each debt occupies only its own bytes. */
-export function reportOfTopics(topics: readonly TopicFacts[], extent: Extent): BacklogReport {
+/**
+ * Reports on a group that moves messages, where each debt occupies only its own bytes. `pinnedBytes`
+ * is the space of the messages that stay in the log, such as timers, which no debt can have.
+ */
+export function reportOfTopics(
+  topics: readonly TopicFacts[],
+  extent: Extent,
+  pinnedBytes = 0
+): BacklogReport {
   const { segmentBytes, expiredEnd } = extent
   const capacityBytes = extent.capacityBytes > 0 ? extent.capacityBytes : Number.POSITIVE_INFINITY
   // The last segment cannot be deleted, whatever it contains.
-  const headroom = debtHeadroom(topics, Math.max(capacityBytes / 2, capacityBytes - segmentBytes))
+  const usableBytes = Math.max(capacityBytes / 2, capacityBytes - segmentBytes) - pinnedBytes
+  const headroom = debtHeadroom(topics, usableBytes)
   const sum = (part: 'owed' | 'departed'): number => topics.reduce((all, t) => all + t[part], 0)
-  const freeBytes = capacityBytes - sum('owed') - sum('departed')
-  const rejected = new Map<string, Debt>()
+  const freeBytes = capacityBytes - pinnedBytes - sum('owed') - sum('departed')
+  const rejected = new Map<string, RejectingDebt>()
   const outlooks = new Map<Debt, Outlook>()
   const holding: Debt[] = []
   for (const { topic, owed, departed, debts } of topics) {
@@ -94,7 +108,7 @@ export function reportOfTopics(topics: readonly TopicFacts[], extent: Extent): B
     const [firm, left] = [byAge.find(d => !d.hasLeft), byAge.find(d => d.hasLeft)]
     const isLarge = (bytes: number): boolean => bytes >= capacityBytes * WINDOW_FRACTION
     const isRejected = firm !== undefined && headroom.get(topic)! <= 0
-    if (isRejected) rejected.set(topic, firm)
+    if (isRejected) rejected.set(topic, { ...firm, owedBytes: owed })
     if (firm !== undefined && (isRejected || isLarge(owed)))
       outlooks.set(firm, [headroom.get(topic)!, owed / ageOf(firm, extent)])
     if (left !== undefined && isLarge(departed))

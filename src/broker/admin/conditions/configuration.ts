@@ -1,5 +1,5 @@
 import { reasonOf } from '../../../platform/index.ts'
-import { DLQ_PREFIX, timeToLiveMs } from '../../../protocol/index.ts'
+import { timeToLiveMs } from '../../../protocol/index.ts'
 import { sharedAddresses } from '../../cluster/registration/clusterGroups.ts'
 import { keyWarnings, type LiveConfig, settingDifferences } from '../../config/index.ts'
 import type { MemberContext } from '../context.ts'
@@ -114,9 +114,7 @@ export function reserveTimeProblem(
   const { tiered, tieredReservedMs, fileReservedMs, cleanFileForcibly } = settings
   const keptMs = Math.max(fileReservedMs, tiered === null ? 0 : tieredReservedMs)
   const reserveMs = timeToLiveMs(topic)
-  if (reserveMs <= keptMs) return null
-  // Dead letters outlive retention.
-  if (topic.topicName.startsWith(DLQ_PREFIX) && cleanFileForcibly !== true) return null
+  if (reserveMs <= keptMs || cleanFileForcibly !== true) return null
   const key = keptMs > fileReservedMs ? 'tieredStoreFileReservedTime' : 'fileReservedTime'
-  return `reserve.time of ${topic.topicName} is ${reserveMs / HOUR_MS} hours, but ${key} keeps messages for only ${keptMs / HOUR_MS}`
+  return `reserve.time of ${topic.topicName} is ${reserveMs / HOUR_MS} hours, but ${key} keeps messages for only ${keptMs / HOUR_MS} while cleanFileForciblyEnable is true`
 }

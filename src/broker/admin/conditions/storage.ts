@@ -1,6 +1,7 @@
 import { causeOfFailure, FREE_INODES_MIN } from '../../../raft/index.ts'
 import { HASH_ROUND, type Store } from '../../../store/index.ts'
 import type { ClusterContext } from '../../cluster/context.ts'
+import { featureLevelText } from '../../core/fullDisk.ts'
 
 /** Returns whether the disk lacks space. The Raft node counts as full in any other shortage too. */
 export function isFull(store: Store): boolean {
@@ -63,7 +64,7 @@ export const unfinishedConditions = [
     code: 'LMQ4090',
     name: 'backlogHoldsLog',
     severity: 'warning',
-    says: "A consumer group's backlog has outlived the retention time, or spans half of the disks",
+    says: 'A backlog has outlived the retention time, or occupies half of the disks',
     ofGroup: true,
     find: ({ store, term }: ClusterContext) =>
       term.isActive ? store.retention.backlogs.holding : null
@@ -72,16 +73,18 @@ export const unfinishedConditions = [
     code: 'LMQ4091',
     name: 'backlogFillsDisk',
     severity: 'critical',
-    says: 'The backlog of a protected consumer group fills the disks, so sends will be rejected',
+    says: 'A backlog fills the disks, so sends will be rejected',
     ofGroup: true,
-    find: ({ store, term }: ClusterContext) =>
-      term.isActive ? store.retention.backlogs.blocking : null
+    find({ store, term }: ClusterContext) {
+      const { blocking } = store.retention.backlogs
+      return term.isActive && blocking !== null ? blocking + featureLevelText(store) : null
+    }
   },
   {
     code: 'LMQ4093',
     name: 'backlogAtRisk',
     severity: 'critical',
-    says: "Full disks will delete a consumer group's backlog",
+    says: 'Full disks will delete the backlog of a reader that has left',
     ofGroup: true,
     find: ({ store, term }: ClusterContext) =>
       term.isActive ? store.retention.backlogs.atRisk : null

@@ -15,6 +15,11 @@ type Needs = Pick<CoreContext, 'platform' | 'logger' | 'store' | 'term'>
  * Maximum fraction of the log that pinned messages may occupy. Above it, copying frees too little.
  */
 const PINNED_RATIO_MAX = 0.5
+/**
+ * The same while moved messages leave the log only a small part of the disk. It then has no space to
+ * grow to twice the size of the pinned messages.
+ */
+const CROWDED_RATIO_MAX = 7 / 8
 
 /**
  * Relocates pinned messages so that old segments can be deleted. When such a message blocks
@@ -22,7 +27,8 @@ const PINNED_RATIO_MAX = 0.5
  * log. Each feature does so for its own messages (`Feature.pinned`).
  *
  * One entry of 256 KiB is written at a time. Nothing is relocated while pinned messages occupy more
- * than half of the log, so the log never writes more old messages than new ones.
+ * than half of the log, so the log writes no more old messages than new ones, unless moved
+ * messages occupy the disk.
  */
 export class RelocationService {
   readonly #broker: Needs
@@ -111,15 +117,21 @@ export class RelocationService {
     await pause(this.#broker.platform.clock, RELOCATION_PAUSE_MS)
   }
 
-  async #isWorthwhile(): Promise<boolean> {
-    const { store, logger } = this.#broker
+  async #measure(): Promise<{ bytes: number; sizes: Record<string, number> }> {
     const sizes: Record<string, number> = {}
     for (const kind of this.#kinds()) sizes[kind.name] = Math.round(await kind.bytes())
-    const bytes = Object.values(sizes).reduce((sum, size) => sum + size, 0)
+    return { bytes: Object.values(sizes).reduce((sum, size) => sum + size, 0), sizes }
+  }
+
+  async #isWorthwhile(): Promise<boolean> {
+    const { store, logger } = this.#broker
+    const { bytes, sizes } = await this.#measure()
     const { logStartPosition, logEndPosition } = store.runtime()
     const logBytes = logEndPosition - logStartPosition
     const hadTooManyPinned = this.#hasTooManyPinned
-    this.#hasTooManyPinned = bytes > PINNED_RATIO_MAX * logBytes
+    this.#hasTooManyPinned =
+      bytes > PINNED_RATIO_MAX * (logBytes + store.moved.keptBytes) ||
+      bytes > CROWDED_RATIO_MAX * logBytes
     if (!this.#hasTooManyPinned) return true
     if (hadTooManyPinned) return false
     logger.warn(

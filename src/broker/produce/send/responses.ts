@@ -11,13 +11,12 @@ import {
 } from '../../../protocol/index.ts'
 import type { AppendFailure, AppendRejection } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
-import { fullDiskText } from '../../core/fullDisk.ts'
+import { DISK_FULL_REMARK, fullDiskText } from '../../core/fullDisk.ts'
 import { BUSY, ILLEGAL, type SendRejection } from '../validation/index.ts'
 
 const ILLEGAL_REMARK =
   'the message is illegal, maybe msg body or properties length not matched. msg body length limit %dB, msg properties length limit 32KB.'
 const TOPIC_DELETED_REMARK = 'topic not exist, apply first please! It is being deleted.'
-const DISK_FULL_REMARK = 'service not available now. The disk is full: '
 const UNAVAILABLE_REMARK =
   'service not available now. This broker does not lead its group, or it is being shut down.'
 

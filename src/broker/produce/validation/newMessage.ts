@@ -14,6 +14,8 @@ export interface Rules {
   readonly dispatches: boolean
   /** Whether the caller applies the account's rates, because it can wait for them. */
   readonly skipsRates?: true
+  /** The group that finishes a job of the same topic with it, so that its backlog does not grow. */
+  readonly replacesJobOf?: string
 }
 
 /** A client's send. */

@@ -1,11 +1,12 @@
 /**
- * Keeps one account from filling the disk for all, even without quotas. Only the oldest segments
- * can be deleted, so everything from the oldest protected backlog on must fit on the disk. The
- * accounts that store the most are rejected before that space runs out.
+ * Keeps one account from filling the disk for all, even without quotas, in a group that cannot move
+ * messages (`Retention.canMove`). There, everything from the oldest backlog on must fit on the disk.
+ * The accounts that store the most are rejected before that space runs out. Other groups reject the
+ * topic with the largest backlog instead.
  */
 import type { Clock } from '../../../../platform/index.ts'
 import type { Store } from '../../../../store/index.ts'
-import { undeletableText } from '../../../core/fullDisk.ts'
+import { debtText, featureLevelText, UNEXPIRED_TEXT } from '../../../core/fullDisk.ts'
 import type { AccountUsage } from './accountUsage.ts'
 import type { Ledger } from './ledger.ts'
 
@@ -51,7 +52,7 @@ export class DiskShare {
     return true
   }
 
-  /** Searches for protected backlogs if the log is large. */
+  /** Searches for backlogs if the log is large. */
   async review(): Promise<void> {
     const { store, clock } = this.#host
     const { startPosition, committedPosition } = store.raft.log
@@ -69,8 +70,9 @@ export class DiskShare {
     const sincePosition = Math.max(startPosition, committedPosition - store.segmentBytes)
     const [oldest] = backlogs
     this.#keptFrom = Math.min(sincePosition, position, oldest?.position ?? position)
-    if (this.#keptFrom === position) this.cause = undeletableText(null)
-    else this.cause = this.#keptFrom === oldest?.position ? undeletableText(oldest) : UNREVIEWED
+    if (this.#keptFrom === position) this.cause = UNEXPIRED_TEXT + featureLevelText(store)
+    else if (this.#keptFrom !== oldest?.position) this.cause = UNREVIEWED
+    else this.cause = debtText(oldest) + featureLevelText(store)
     this.#searchAgainMs = beganMs + PAUSE_FACTOR * (clock.monotonicMs() - beganMs)
   }
 

@@ -22,6 +22,7 @@ import {
   ILLEGAL,
   illegal,
   noTopic,
+  type Rules,
   SENT,
   type SendRejection
 } from '../../../produce/validation/index.ts'
@@ -101,12 +102,17 @@ export class NextMessages {
   #read(): MessageInput[] | SendRejection {
     const reader = new BatchReader(this.#request.body ?? EMPTY)
     const inputs: MessageInput[] = []
+    const { header } = this.#request
+    let successors = 0
     this.ids = []
     for (const [at, name] of this.#topics.entries()) {
       const queueId = this.#queueIds[at]
       if (!reader.next() || !Number.isInteger(queueId)) return MISMATCH
       const topic = this.#broker.topics.find(name)
-      const input = topic === undefined ? noTopic(name) : this.#inputOf(reader, topic, queueId!)
+      const replaces = name === header.topic && successors++ === 0
+      const rules = replaces ? { ...SENT, replacesJobOf: header.consumerGroup } : SENT
+      const input =
+        topic === undefined ? noTopic(name) : this.#inputOf(reader, topic, queueId!, rules)
       if ('remark' in input) return input
       inputs.push(input)
     }
@@ -130,7 +136,8 @@ export class NextMessages {
   #inputOf(
     reader: BatchReader,
     topic: TopicSettings,
-    requestedQueue: number
+    requestedQueue: number,
+    rules: Rules
   ): MessageInput | SendRejection {
     const { validator } = this.#path
     const caller = this.#caller
@@ -152,7 +159,7 @@ export class NextMessages {
       (noLite === null ? null : illegal(noLite)) ??
       topicRejection(topic.topicName, topic, null, priority) ??
       validator.rejection(topic, queueId, caller.address, true) ??
-      validator.check(topic, queueId, SENT, this.#usage, clientOf(this.#request, caller))
+      validator.check(topic, queueId, rules, this.#usage, clientOf(this.#request, caller))
     if (rejection !== null) return rejection
     const bornTimestamp = Math.round(this.#broker.store.storeClock.wallMs())
     const head = { flag, sysFlag: 0, bornTimestamp, reconsumeTimes: 0 }

@@ -59,11 +59,17 @@ const BAD_MODE = { code: ResponseCode.INVALID_PARAMETER, remark: 'mode must be U
 
 type JobOptions = Pick<JobHeader, 'topic' | 'priority' | 'deduplicationKey' | 'withinMs' | 'mode'>
 
+interface KeySpace {
+  /** Why the disks have no space for further keys; null if they have. */
+  readonly ofNewKeys: SendRejection | null
+}
+
 /** Serves SEND_JOB: sends with a priority or a deduplication key. SEND_UNIQUE builds on it. */
 export class JobSends {
   readonly #path: SendPath
   readonly #broker: MetadataContext
   readonly #copies: SlaveAckWaiter | null
+  readonly #space: KeySpace
   readonly #marked: MarkedSends
   /** A send must see what earlier sends with the same key have stored. */
   readonly #mutex = new KeyedMutex()
@@ -71,7 +77,13 @@ export class JobSends {
   readonly #header = new JobHeader()
   readonly #range = new ByteRange()
 
-  constructor(broker: MetadataContext, path: SendPath, copies: SlaveAckWaiter | null) {
+  constructor(
+    broker: MetadataContext,
+    path: SendPath,
+    copies: SlaveAckWaiter | null,
+    space: KeySpace
+  ) {
+    this.#space = space
     this.#copies = copies
     this.#broker = broker
     this.#path = path
@@ -132,6 +144,7 @@ export class JobSends {
     if (isUnique !== (header.mode !== null && header.deduplicationKey !== null)) return false
     header.queueId = header.priority ?? header.queueId
     if (header.deduplicationKey === null) return path.takeScanned(header, frame, connection, null)
+    if (this.#space.ofNewKeys !== null) return false
     const { propertiesSource: source, propertiesAt: at, propertiesBytes: bytes } = header
     if (!findProperty(source, at, at + bytes, UNIQUE_KEY_NAME, this.#range)) return false
     const { store, term } = this.#broker
@@ -214,6 +227,7 @@ export class JobSends {
     caller: Caller,
     replaced: Replaced | null
   ): Promise<RemotingCommand | null> {
+    if (this.#space.ofNewKeys !== null) return this.rejected(this.#space.ofNewKeys, request)
     const result = await sendWith(this.#path, request, caller, this.#broker, (message, waiter) =>
       this.#marked.append(term, name, message, waiter, replaced)
     )
