@@ -213,13 +213,13 @@ t.test(
       return readConfig(path)
     }
     const first = await start()
-    const changes = { fileReservedTime: '720', maxTopics: '7', objectStoreSecretKey: 'secret' }
+    const changes = { fileReservedTime: '720', maxTopics: '70', objectStoreSecretKey: 'secret' }
     await first.file!.save(first.update(Object.entries(changes)).changed)
     await readConfig(path)
     const second = await start()
-    t.match(second.values, { fileReservedTime: 720, maxTopics: 7, objectStoreSecretKey: /^$/ })
+    t.match(second.values, { fileReservedTime: 720, maxTopics: 70, objectStoreSecretKey: /^$/ })
     t.strictSame((await second.configured()).pending, [])
-    t.match((await start('fileReservedTime=100')).values, { fileReservedTime: 100, maxTopics: 7 })
+    t.match((await start('fileReservedTime=100')).values, { fileReservedTime: 100, maxTopics: 70 })
     t.equal((await start()).values.fileReservedTime, 72, 'a superseded change does not return')
     writeFileSync(`${root}/changed-settings.json`, '{')
     await t.rejects(start(), /changed-settings.json is damaged/)
