@@ -3,6 +3,17 @@
  * package's interface.
  */
 
+export {
+  beginsWithWildcard,
+  firstLevelOf,
+  isTopicName,
+  matches,
+  mqttTopicOf,
+  type Properties,
+  rocketTopicOf,
+  spreadOf,
+  TOPIC_PROPERTIES
+} from '../protocol/index.ts'
 export { AnyBroker } from './admin/anyBroker.ts'
 export { GATEWAY_HOMES, GatewayHome, GroupValues, type Home } from './admin/gatewayHome.ts'
 export { countsOf } from './admin/jobStates.ts'
@@ -22,8 +33,7 @@ export { LEADER_ID, publishGroups, subscribeQueues } from './cluster/route.ts'
 export { servingGroup } from './consume/callbacks.ts'
 export { runningInfoBody } from './consume/runningInfo.ts'
 export { nullOnCode } from './errors.ts'
-export { LevelTree, matches } from './message/levelTree.ts'
-export * from './message/mqttTopics.ts'
+export { LevelTree } from './message/levelTree.ts'
 export { plainBody, type ReceivedMessage, readMessages } from './message/received.ts'
 export * from './message/subscription.ts'
 export { type ConsoleClientOptions, type ResolvedOptions, resolveOptions } from './options.ts'

@@ -1,7 +1,7 @@
 // tier: default
 import t from 'tap'
 import { filterSeek } from '../../src/broker/features/consuming/gateways/filterSeek.ts'
-import { LevelTree, matches } from '../../src/client/message/levelTree.ts'
+import { LevelTree } from '../../src/client/message/levelTree.ts'
 import {
   GATEWAY_TOPIC,
   isSupported,
@@ -13,6 +13,7 @@ import {
   tagOf
 } from '../../src/mqtt/names.ts'
 import { IdRanges, readIds } from '../../src/mqtt/packets/packetIds.ts'
+import { matches } from '../../src/protocol/bodies/extensions/mqttTopics.ts'
 
 t.test('filters match topics as MQTT 4.7 specifies', async t => {
   const cases: [filter: string, topic: string, isMatch: boolean][] = [

@@ -2,7 +2,7 @@
 import { deepStrictEqual } from 'node:assert'
 import t from 'tap'
 import { filterSeek } from '../../src/broker/features/consuming/gateways/filterSeek.ts'
-import { matches } from '../../src/client/message/levelTree.ts'
+import { matches } from '../../src/protocol/bodies/extensions/mqttTopics.ts'
 import { retainedSpace } from '../../src/protocol/index.ts'
 import type { KeyValueChange } from '../../src/store/index.ts'
 import { createTables } from '../../src/store/tables/tables.ts'

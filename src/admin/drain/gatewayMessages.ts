@@ -1,5 +1,5 @@
 /** The step that waits for the gateways' subscribers, whose positions are no consumer offsets. */
-import type { MessageQueue, ReceivedMessage } from '../../client/index.ts'
+import type { MessageQueue } from '../../client/index.ts'
 import {
   beginsWithWildcard,
   GroupValues,
@@ -17,41 +17,29 @@ import { getOrInsert } from '../../platform/index.ts'
 import {
   GATEWAY_GROUP,
   GatewayTopic,
-  isDrainCopy,
   JMS_DURABLE_SPACE,
   type PendingItem,
+  parseGatewayValue,
+  pendingUntilMs,
+  progressOf,
   RECEIVED_SPACE,
   RequestCode,
   SESSIONS_SPACE,
+  type StoredJmsSubscription,
+  type StoredMqttSession,
+  SUBSCRIPTION_SLACK_MS,
   TopicPerm
 } from '../../protocol/index.ts'
 import type { CommandContext } from '../cli/command.ts'
 import { callLeader } from '../cluster/leaders.ts'
 import { configsOf } from '../topics/staticTopicCommands.ts'
 import { leadingSegments } from '../topics/staticTopics.ts'
-import { findHome, type Heartbeat, heartbeatsAt, parseValue } from './gatewayState.ts'
+import { findHome, type Heartbeat, heartbeatsAt } from './gatewayState.ts'
 import type { ToolStep } from './pending.ts'
 
 const MESSAGES_PER_PULL = 1_024
-/** Gateways begin this much earlier in a queue that a session does not know, ms. */
-const SLACK_MS = 40_000
 const REMEDY =
   "connect it, or end its session with a clean start or the gateways' sessionExpiryMaxSeconds"
-
-type Position = readonly [key: string, offset: number]
-
-/** The fields of `SessionRecord` (src/mqtt/sessions/sessionRecord.ts) that a drain needs. */
-interface Session extends Pick<Heartbeat, 'round' | 'positions'> {
-  readonly owner: string
-  readonly expirySeconds: number
-  readonly leftMs: number | null
-  readonly subscriptions: readonly { filter: string; share: string | null; qos: number }[]
-  readonly late: Heartbeat['positions']
-  readonly sinceMs?: number
-  readonly evicted?: { readonly sinceMs?: number }
-  readonly backlog: readonly Position[]
-  readonly inFlight: readonly (readonly [id: number, isReceived: boolean, position: Position])[]
-}
 
 /** The offsets of a queue that the draining group stores, and the sessions that need them. */
 interface Range {
@@ -113,7 +101,7 @@ class Count {
     }
     for await (const page of home.pages(SESSIONS_SPACE))
       for (const { key, value } of page) {
-        const session = parseValue<Session>(value)
+        const session = parseGatewayValue<StoredMqttSession>(value)
         await this.#addSession(key, session, heartbeats.get(session.owner))
       }
     for (const ranges of this.#ranges.values())
@@ -134,11 +122,7 @@ class Count {
     const { requester } = this.#context.admin
     for await (const page of home.pages(JMS_DURABLE_SPACE))
       for (const { key, value } of page) {
-        const { topic, group, sinceMs } = parseValue<{
-          topic: string
-          group?: string
-          sinceMs?: number
-        }>(value)
+        const { topic, group, sinceMs } = parseGatewayValue<StoredJmsSubscription>(value)
         if (group === undefined || sinceMs === undefined) continue
         for (const range of await this.#rangesOf(topic)) {
           if ((await queryOffset(requester, group, range.queue, false)) !== null) continue
@@ -163,32 +147,27 @@ class Count {
     this.#add('MQTT messages', queue.topic, count, `some are for the client ${clientId}: ${REMEDY}`)
   }
 
-  /** Positions the session as `withLastCheckpoint` of the gateway does. */
   async #addSession(
     clientId: string,
-    session: Session,
+    session: StoredMqttSession,
     beat: Heartbeat | undefined
   ): Promise<void> {
-    const { leftMs, expirySeconds, late, positions, backlog, inFlight } = session
+    const { leftMs, expirySeconds } = session
     if (leftMs !== null && leftMs + expirySeconds * 1_000 < this.#context.platform.clock.wallMs())
       return
-    const unconfirmed = inFlight.filter(([, isReceived]) => !isReceived).map(each => each[2])
-    for (const [key, offset] of [...backlog, ...unconfirmed])
+    const { waiting, filters, sinceMs, offsetOf } = progressOf(session, beat)
+    for (const [key, offset] of waiting)
       for (const range of await this.#rangesOfKey(key))
         if (offset >= range.start && offset < range.end)
           this.#addMessages(range, { count: 1, clientId })
-    const newer = beat !== undefined && beat.round > session.round ? beat.positions : {}
-    const sinceMs = session.sinceMs ?? session.evicted?.sinceMs ?? beat?.atMs ?? leftMs ?? 0
-    for (const { filter, share, qos } of session.subscriptions) {
-      if (share !== null || qos === 0) continue
+    for (const filter of filters) {
       const topics = beginsWithWildcard(filter)
         ? (await this.#allTopics()).filter(topic => rocketTopicOf(topic) === topic)
         : [rocketTopicOf(filter)]
       for (const topic of topics)
         for (const range of await this.#rangesOf(topic)) {
           const { key, readers, end } = range
-          const offset =
-            late[key] ?? newer[key] ?? positions[key] ?? (await this.#offsetAt(range, sinceMs))
+          const offset = offsetOf(key) ?? (await this.#offsetAt(range, sinceMs))
           if (offset < (readers.get(filter)?.offset ?? end))
             readers.set(filter, { offset, clientId })
         }
@@ -240,7 +219,7 @@ class Count {
   }
 
   #offsetAt({ queue, offsets }: Range, sinceMs: number): Promise<number> {
-    const timeMs = Math.max(0, Math.floor(sinceMs - SLACK_MS))
+    const timeMs = Math.max(0, Math.floor(sinceMs - SUBSCRIPTION_SLACK_MS))
     return getOrInsert(offsets, timeMs, () =>
       offsetByTime(this.#context.admin.requester, queue, timeMs)
     )
@@ -293,12 +272,4 @@ class Count {
       for (let queueId = 0; queueId < readQueueNums; queueId++) await add(own, queueId)
     return ranges
   }
-}
-
-/** Returns the wall-clock time until which offline sessions get the message, ms. */
-function pendingUntilMs({ topic, properties, bornTimestamp }: ReceivedMessage): number {
-  if (properties.get('qosLevel') === '0' || isDrainCopy(topic, bornTimestamp, properties)) return 0
-  return (
-    bornTimestamp + 1_000 * Number(properties.get('mqttExpirySeconds') ?? Number.POSITIVE_INFINITY)
-  )
 }

@@ -13,10 +13,12 @@ import {
   HEARTBEATS_SPACE,
   JMS_DURABLE_SPACE,
   type PendingItem,
+  parseGatewayValue,
   RETAINED_SPACES,
   RequestCode,
   retainedSpace,
-  SESSIONS_SPACE
+  SESSIONS_SPACE,
+  type StoredCheckpoint
 } from '../../protocol/index.ts'
 import type { CommandContext } from '../cli/command.ts'
 import { callLeader } from '../cluster/leaders.ts'
@@ -28,18 +30,10 @@ const PROTOCOLS = [
 ]
 
 /** The fields of `GatewayCheckpoint` (src/gateway/peers.ts) that a drain needs. */
-export interface Heartbeat {
-  readonly round: number
-  readonly atMs?: number
-  readonly positions: Readonly<Record<string, number>>
+export interface Heartbeat extends StoredCheckpoint {
   /** Only a running MQTT gateway reports these. */
   readonly unread?: readonly string[]
   readonly isAlive: boolean
-}
-
-/** Returns the JSON that follows the version of a gateway's value. */
-export function parseValue<T>(value: string): T {
-  return JSON.parse(value.slice(value.indexOf(' '))) as T
 }
 
 export async function heartbeatsAt(home: GroupValues): Promise<Map<string, Heartbeat>> {
@@ -50,7 +44,7 @@ export async function heartbeatsAt(home: GroupValues): Promise<Map<string, Heart
       const { dead } = await home.query({ space: HEARTBEATS_SPACE, keys: [''], gateways })
       // A stop or a takeover adds a suffix to the version.
       found.set(key, {
-        ...parseValue<Heartbeat>(value),
+        ...parseGatewayValue<Heartbeat>(value),
         isAlive: dead.length === 0 && /^\d+ /.test(value)
       })
     }

@@ -1,6 +1,7 @@
 /** Unlike `updateSubGroup --attributes`, these commands keep a group's other settings. */
 import { anyAddress } from '../../client/index.ts'
 import {
+  GATEWAY_GROUP,
   PROTECTED_ATTRIBUTE,
   RELEASED_ATTRIBUTE,
   releasedTopics,
@@ -37,7 +38,7 @@ export const protectBacklog = command({
       hasOffsets ||= offsetTable.length > 0
       yield { brokerAddr, group, isProtected: enable }
     }
-    if (enable && !hasOffsets)
+    if (enable && !hasOffsets && group !== GATEWAY_GROUP)
       context.warn(
         `${group} has committed no offset, and is protected only once it has. Broadcasting consumers commit none.`
       )
@@ -77,7 +78,9 @@ async function* changeAttributes(
   let isKnown = false
   yield* atEach(context, addresses, async function* (address) {
     const present = (await topics.groups(address)).get(groupName)
-    if (present === undefined && !(await hasGroupState(context, address, groupName))) return
+    // The gateways' group stands for their subscribers, also where it has never pulled.
+    const exists = present !== undefined || groupName === GATEWAY_GROUP
+    if (!exists && !(await hasGroupState(context, address, groupName))) return
     isKnown = true
     const config = present ?? SubscriptionGroupConfig.of({ groupName })
     const changes = changesOf(releasedTopics(config.attributes.get(RELEASED_ATTRIBUTE)))

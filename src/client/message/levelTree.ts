@@ -1,4 +1,5 @@
 import { getOrInsert } from '../../platform/index.ts'
+import { levelEnd } from '../../protocol/index.ts'
 
 class Node<Value> {
   children: Map<string, Node<Value>> | null = null
@@ -47,12 +48,6 @@ function remove<Value>(node: Node<Value>, levels: readonly string[], at: number)
   if (node.children!.size === 0) node.children = null
 }
 
-/** Returns the end of the level that begins at `at`. Splitting names costs more than matching. */
-function levelEnd(name: string, at: number): number {
-  const slash = name.indexOf('/', at)
-  return slash < 0 ? name.length : slash
-}
-
 /** `at`: beginning of the topic's next level; beyond its length if there is none. */
 function visitFilters<Value>(
   { children, value }: Node<Value>,
@@ -74,20 +69,4 @@ function visitFilters<Value>(
   if (named !== undefined) visitFilters(named, topic, end + 1, visit)
   const any = takesWildcards ? children.get('+') : undefined
   if (any !== undefined) visitFilters(any, topic, end + 1, visit)
-}
-
-/** Whether a topic filter matches a topic. */
-export function matches(filter: string, topic: string): boolean {
-  if (topic.startsWith('$') && !filter.startsWith('$')) return false
-  let at = 0
-  for (let from = 0; from <= filter.length; ) {
-    const level = filter.slice(from, levelEnd(filter, from))
-    if (level === '#') return true
-    if (at > topic.length) return false
-    const end = levelEnd(topic, at)
-    if (level !== '+' && level !== topic.slice(at, end)) return false
-    from += level.length + 1
-    at = end + 1
-  }
-  return at > topic.length
 }

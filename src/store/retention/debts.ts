@@ -4,6 +4,7 @@
  */
 import { endOfTick, pushTo } from '../../platform/index.ts'
 import {
+  GATEWAY_GROUP,
   isOfTool,
   liteTopicOf,
   resolverOf,
@@ -168,13 +169,27 @@ class DebtSearch {
   }
 
   async #searchOtherReaders(): Promise<void> {
-    const readers = await this.#host.activity().otherReaders(this.#query.byWallClock)
-    for (const { topic, queueId, offset, kind, name: group, hasLeft } of readers) {
+    const activity = this.#host.activity()
+    for (const topic of activity.readTopics()) this.#read.add(topic)
+    for (const reader of await activity.otherReaders(this.#query.byWallClock)) {
+      const { topic, queueId, offset, kind, name: group } = reader
       const target = this.#targetOf(topic, queueId)
       if (target === null) continue
       this.#read.add(target.topic)
+      const protections = this.#protectionsOf(reader)
+      if (protections.includes('released')) continue
+      const hasLeft = reader.hasLeft && !protections.includes('protected')
       await this.#addFrom(target, offset, { kind, group, hasLeft })
     }
+  }
+
+  /** `GATEWAY_GROUP` stands for all subscribers of gateways. */
+  #protectionsOf({ kind, name, topic }: OtherReader): ReturnType<typeof protectionOf>[] {
+    const of = (group: string) => protectionOf(this.#host.tables, this.#settings, topic, group)
+    if (kind === 'session') return [of(GATEWAY_GROUP)]
+    if (kind === 'subscription') return [of(GATEWAY_GROUP), of(name)]
+    // A broadcaster never leaves while it is listed, so protection adds nothing.
+    return of(name) === 'released' ? ['released'] : []
   }
 
   async #searchReserveTimes(): Promise<void> {

@@ -1,4 +1,5 @@
 import {
+  GATEWAY_GROUP,
   isOfTool,
   isProtecting,
   PROTECTED_ATTRIBUTE,
@@ -41,7 +42,7 @@ export function protectionOf(
   const attributes = attributesOf(tables, group)
   const released = releasedTopics(attributes[RELEASED_ATTRIBUTE])
   if (released.includes(topic) || released.includes(poppedTopicOf(topic, group))) return 'released'
-  const byDefault = settings.protectsAllGroups && !isOfTool(group)
+  const byDefault = settings.protectsAllGroups && (group === GATEWAY_GROUP || !isOfTool(group))
   return isProtecting(attributes[PROTECTED_ATTRIBUTE], byDefault) ? 'protected' : null
 }
 

@@ -1,6 +1,8 @@
 /** Counts the messages that a deletion removes, and those of them that groups have not consumed. */
 import { type Clock, endOfTick, pushTo } from '../../platform/index.ts'
 import {
+  isHoldingTopic,
+  isSystemGroup,
   isSystemTopic,
   liteTopicOf,
   popRetryTopics,
@@ -231,14 +233,17 @@ export function* queuesOf(
   const isLiteParent = (topic: string): boolean => topicTypeOf(tables.topics.get(topic)) === 'LITE'
   for (const topic of only === null ? readable.topics() : [only]) {
     const resolver = resolverOf(topic)
-    if (isSystemTopic(topic) && resolver === null) continue
-    const owners = topic.startsWith(RETRY_PREFIX)
-      ? [retryOwners.get(topic) ?? topic.slice(RETRY_PREFIX.length)]
-      : []
+    const withOffsets = groupsOf.get(topic) ?? []
+    // Applications may consume some system topics, such as that of the traces.
+    const isInternal =
+      isSystemTopic(topic) && (isHoldingTopic(topic) || withOffsets.every(isSystemGroup))
+    if (isInternal && resolver === null) continue
+    const owner = retryOwners.get(topic) ?? topic.slice(RETRY_PREFIX.length)
+    // Another group that reads a retry topic does not end the debt to its owner.
+    const isOwned = withOffsets.length === 0 || retryOwners.has(topic) || tables.groups.has(owner)
+    const owners = topic.startsWith(RETRY_PREFIX) && isOwned ? [owner] : []
     const groups = [
-      ...new Set(
-        (groupsOf.get(topic) ?? owners).concat(subscriptions.get(topic) ?? [], resolver ?? [])
-      )
+      ...new Set(withOffsets.concat(owners, subscriptions.get(topic) ?? [], resolver ?? []))
     ]
     for (const queueId of readable.queueIds(topic)) {
       const readers: Readers | null = isLiteParent(topic)

@@ -144,7 +144,10 @@ t.test('removed groups leave no expired offsets or locks, and resume where they 
     3,
     'a protected backlog may begin at the first message'
   )
-  store.configure({ protectsAllGroups: false })
+  store.configure({ protectsAllGroups: false, fileReservedMs: 1_000 })
+  await cleanUp(term, broker)
+  t.equal(store.tables.groupsOf('T').length, 3, 'so may that of a group which has left')
+  broker.config.update([['autoCreateSubscriptionGroup', 'false']])
   await cleanUp(term, broker)
   t.strictSame(store.tables.groupsOf('T'), ['Living', 'Recent'])
   t.strictSame([store.tables.offsetBytes.of('Expired'), store.tables.lockBytes.total], [0, 0])

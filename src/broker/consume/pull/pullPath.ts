@@ -269,6 +269,8 @@ export class PullPath {
     if (first && mayCommit && !pull.wasSlowed && usage?.mayOverdraw('command', 0) !== false)
       commitFromPull(pull, this.#broker)
     if (first && pull.maySeek) this.#broker.offsets.pulled.begin(pull)
+    const { broadcasts } = this.#broker.consumers
+    if (first && broadcasts.groups.size > 0) broadcasts.record(pull)
     return isOrdinary || !this.#redirectAfterFork(pull)
   }
 
@@ -507,7 +509,7 @@ export class PullPath {
     head.maxOffset = result.maxOffset
     head.suggestWhichBrokerId = 0
     const group = pull.settings
-    if (values.slaveReadEnable && group !== null)
+    if (values.slaveReadEnable && group !== null && !this.#needsLeaderVisit(pull))
       head.suggestWhichBrokerId =
         result.behindBytes > settings.hotDataBytes
           ? group.whichBrokerWhenConsumeSlowly
@@ -516,6 +518,13 @@ export class PullPath {
     head.code = ResponseCode.PULL_RETRY_IMMEDIATELY
     head.nextBeginOffset = pull.offset
     head.suggestWhichBrokerId = group?.brokerId ?? 0
+  }
+
+  /** The leader keeps a broadcasting consumer's messages from the last pull that it has seen. */
+  #needsLeaderVisit(pull: Pull): boolean {
+    const { consumers, term } = this.#broker
+    const { broadcasts } = consumers
+    return broadcasts.groups.size > 0 && !term.isActive && broadcasts.takeLeaderVisit(pull)
   }
 
   /**

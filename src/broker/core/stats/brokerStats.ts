@@ -331,6 +331,12 @@ export class BrokerStats {
     return Math.max(consumed, Math.min(end, pulled))
   }
 
+  /** Lists the groups to which this node has delivered messages, with their topics. */
+  *readers(): Generator<[topic: string, group: string]> {
+    for (const [group, topics] of this.#gets)
+      for (const topic of topics.keys()) yield [topic, group]
+  }
+
   /** Clears the delivered offset of a group whose offset was reset. */
   clearPulled(group: string, topic: string, queueId: number): void {
     const stats = this.#gets.get(group)?.get(topic)?.[queueId]

@@ -5,6 +5,7 @@ import { QuotaUsage } from '../../../store/index.ts'
 import type { Caller } from '../../core/caller.ts'
 import type { FairLimit, FairLimits } from '../../core/limits/index.ts'
 import { LimitReachedError } from '../topics/index.ts'
+import { BroadcastPulls } from './broadcastPulls.ts'
 import {
   ClientIndex,
   type ClientInfo,
@@ -119,6 +120,7 @@ export interface ConsumerLimits {
 export class ConsumerTable {
   readonly #groups = new Map<string, ConsumerGroup>()
   readonly clients: ClientIndex
+  readonly broadcasts: BroadcastPulls
   /** Groups by the owner of their first member. */
   readonly #usage = new QuotaUsage()
   readonly #groupLimit: FairLimit
@@ -133,6 +135,7 @@ export class ConsumerTable {
   constructor(clock: Clock, limits: ConsumerLimits, listener: GroupListener) {
     this.#clock = clock
     this.clients = new ClientIndex(limits.fair, 'memory of consumers')
+    this.broadcasts = new BroadcastPulls(clock)
     this.#limits = limits
     this.#listener = listener
     this.#groupLimit = limits.fair.add({
@@ -240,6 +243,7 @@ export class ConsumerTable {
     }
     group.consumeType = registration.consumeType
     group.messageModel = registration.messageModel
+    this.broadcasts.setGroup(group.name, group.messageModel === 'BROADCASTING')
     group.consumeFromWhere = registration.consumeFromWhere
     const resubscribed = this.#subscribe(group, registration.subscriptions, connection)
     if (isNew || resubscribed) this.#listener(group, 'register')
@@ -369,10 +373,12 @@ export class ConsumerTable {
     for (const topic of group.subscribers.keys()) this.#setFilter(group, topic, member, null)
     this.#recount(group)
     this.clients.remove(member)
+    this.broadcasts.remove(groupName, connection)
     clientsOf(connection).consumerGroups.delete(groupName)
     if (group.members.size > 0) this.#listener(group, reason)
     else {
       this.#groups.delete(groupName)
+      this.broadcasts.setGroup(groupName, false)
       this.#usage.remove(group.owner)
       this.#count(group, 0)
     }

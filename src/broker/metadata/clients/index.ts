@@ -6,6 +6,7 @@ import { consumerList } from './consumerIds.ts'
 import { heartbeat } from './heartbeat.ts'
 import { unregisterClient } from './unregisterClient.ts'
 
+export type { PulledQueues } from './broadcastPulls.ts'
 export { idRejection } from './clientIds.ts'
 export type { ClientInfo } from './clientInfo.ts'
 export { type ConsumerGroup, ConsumerTable } from './consumers.ts'

@@ -1,10 +1,23 @@
 import { getOrInsert } from '../../../platform/index.ts'
-import { isLightQueue, poppedTopicOf, retryTopic } from '../../../protocol/index.ts'
-import { CLUSTER, isApplied, liteParentOf, NUMBER_VALUES, ValueMap } from '../../../store/index.ts'
+import {
+  isLightQueue,
+  poppedTopicOf,
+  RETRY_PREFIX,
+  retryTopic,
+  timeToLiveMs
+} from '../../../protocol/index.ts'
+import {
+  CLUSTER,
+  isApplied,
+  liteParentOf,
+  NUMBER_VALUES,
+  type Store,
+  ValueMap
+} from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import { Yielder } from '../../core/largeResponses.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import type { ConsumerTable } from '../clients/consumers.ts'
+import type { ConsumerGroup, ConsumerTable } from '../clients/consumers.ts'
 import { isPreSubscribed, preSubscriptions } from './awaitedTopics.ts'
 
 type Needs = Pick<CoreContext, 'store' | 'platform'> & { readonly consumers: ConsumerTable }
@@ -16,6 +29,23 @@ const LAST_USES = new ValueMap('idleReaders', NUMBER_VALUES)
 const REVIEW_MS = 60_000
 /** Time without a use after which that is recorded, ms. */
 const IDLE_MS = 600_000
+/**
+ * Time within which every live consumer shows itself to the leader, ms. RocketMQ's clients send a
+ * heartbeat every 30 s, and that is also the longest poll.
+ */
+export const HEARTBEATS_WITHIN_MS = 40_000
+
+/** Returns the time for which a topic's reader may be away before it counts as having left, ms. */
+export function retentionMsOf({ tables, retention }: Store, topic: string): number {
+  return timeToLiveMs(tables.topics.get(topic)) || retention.absenceMs
+}
+
+/** Returns whether a topic has messages from the group's offsets on. */
+export function hasBacklog({ queues }: Store, topic: string, group: string): boolean {
+  return [...queues.queueIds(topic)].some(
+    queueId => queues.nextOffset({ group, topic, queueId }) < queues.maxOffset(topic, queueId)
+  )
+}
 
 interface LastUse {
   logMs: number
@@ -26,14 +56,18 @@ interface LastUse {
 }
 
 /**
- * Tracks when each group has last used each topic, so that retention keeps the backlogs of active
- * groups only. Log time pauses while the cluster is off. One instance per leader term.
+ * Tracks when each group has last used each topic, so that retention knows which groups have left.
+ * Log time pauses while the cluster is off. One instance per leader term.
  */
 export class GroupActivity {
+  /** Whether an operator has deleted a group. A higher layer sets it, which has that record. */
+  isDeleted = (_group: string): boolean => false
   readonly #broker: Needs
   readonly #term: LeaderTerm
   /** By group, then by topic. */
   readonly #uses = new Map<string, Map<string, LastUse>>()
+  /** Log time at which this term began. */
+  readonly #beganMs: number
   /** The last review, from which a newly found group counts. */
   #reviewed: Pick<LastUse, 'logMs' | 'wallMs'>
 
@@ -41,6 +75,7 @@ export class GroupActivity {
     this.#broker = broker
     this.#term = term
     this.#reviewed = this.#now()
+    this.#beganMs = this.#reviewed.logMs
     // The next review repeats what a busy log has prevented.
     term.periodic(REVIEW_MS, () => this.review().catch(() => {}))
   }
@@ -61,24 +96,50 @@ export class GroupActivity {
     if (use.isRecorded) this.#save(trackedTopic(topic, group), group, use).catch(() => {})
   }
 
-  /** Returns whether retention has to keep the group's backlog in a topic. */
+  /** See `Activity.isActive`. */
   isActive(topic: string, group: string, byWallClock: boolean): boolean {
-    const { store } = this.#broker
     const name = trackedTopic(topic, group)
-    if (this.#isConnected(name, group)) return true
-    const now = this.#now()
-    const isRecent = (use: LastUse | undefined): boolean =>
-      use !== undefined &&
-      Math.max(now.logMs - use.logMs, byWallClock ? now.wallMs - use.wallMs : 0) <
-        store.retention.absenceMs
-    if (isRecent(this.#useOf(name, group))) return true
+    if (this.#isInUse(name, group, byWallClock)) return true
     // This topic has the retries of all the group's topics.
     return (
       name === retryTopic(group) &&
-      store.tables
+      this.#broker.store.tables
         .topicsOf(group)
-        .some(each => isRecent(this.#useOf(trackedTopic(each, group), group)))
+        .some(each => this.#isInUse(trackedTopic(each, group), group, byWallClock))
     )
+  }
+
+  /** Returns whether the removal of a group's offsets in a topic could end a debt. */
+  needsOffsets(topic: string, group: string): boolean {
+    if (this.isDeleted(group)) return false
+    return this.isActive(topic, group, false) || hasBacklog(this.#broker.store, topic, group)
+  }
+
+  #isInUse(topic: string, group: string, byWallClock: boolean): boolean {
+    if (this.#isConnected(topic, group)) return true
+    // Until a group has an offset in a topic, its retry topic has the time.
+    const use = this.#useOf(topic, group) ?? this.#useOf(retryTopic(group), group)
+    if (use === undefined) return false
+    const now = this.#now()
+    // A member that has not reached this leader yet, or is connected only to a follower or a proxy,
+    // may subscribe to the topic. It would have committed or polled within this time.
+    const isSilent = now.logMs - Math.max(use.logMs, this.#beganMs) >= HEARTBEATS_WITHIN_MS
+    if (isSilent && this.#isOmitted(topic, group)) return false
+    const awayMs = Math.max(now.logMs - use.logMs, byWallClock ? now.wallMs - use.wallMs : 0)
+    const retentionMs = retentionMsOf(this.#broker.store, topic)
+    // The recorded time is old if the group has returned while no leader could record that.
+    const isTermNew = now.logMs - this.#beganMs < Math.min(retentionMs, HEARTBEATS_WITHIN_MS)
+    return awayMs < retentionMs || isTermNew
+  }
+
+  /** Returns whether the group has members, all of which name their topics, but not this one. */
+  #isOmitted(topic: string, group: string): boolean {
+    const { consumers, store } = this.#broker
+    const found = consumers.find(group)
+    if (found?.messageModel !== 'CLUSTERING') return false
+    // Heartbeats need not name these.
+    const unnamed = [LIGHT_QUEUES, retryTopic(group), liteParentOf(store.tables.groups.get(group))]
+    return !unnamed.includes(topic) && !hasUnnamedTopics(found)
   }
 
   /** Records the groups that have become idle, and drops obsolete ones. Rejects like `execute`. */
@@ -112,8 +173,9 @@ export class GroupActivity {
     const found = this.#broker.consumers.find(group)
     if (found?.messageModel !== 'CLUSTERING') return false
     // A pull consumer that assigns its own queues names no topics.
-    const assigns = found.consumeType === 'CONSUME_ACTIVELY' && found.subscriptions.size === 0
-    return assigns || found.subscriptions.has(topic)
+    const assigns = found.consumeType === 'CONSUME_ACTIVELY' && hasUnnamedTopics(found)
+    // During a rolling release, only some members may subscribe to it.
+    return assigns || found.subscribers.has(topic)
   }
 
   async #save(topic: string, group: string, use: LastUse | null): Promise<void> {
@@ -158,4 +220,15 @@ export class GroupActivity {
 
 function trackedTopic(topic: string, group: string): string {
   return isLightQueue(topic) ? LIGHT_QUEUES : poppedTopicOf(topic, group)
+}
+
+/** Returns whether a member names no topic, so that it may read any. */
+function hasUnnamedTopics({ members, subscribers }: ConsumerGroup): boolean {
+  const naming = new Set<number>()
+  for (const [topic, all] of subscribers) {
+    if (topic.startsWith(RETRY_PREFIX)) continue
+    for (const { versions } of all) for (const id of versions.keys()) naming.add(id)
+    if (naming.size === members.size) return false
+  }
+  return true
 }

@@ -41,7 +41,9 @@ export async function cleanUp(term: LeaderTerm, broker: Needs): Promise<void> {
       !broker.store.retention.isProtected(topic, group) &&
       broker.consumers.find(group) === undefined &&
       tables.topics.get(topic)?.mapping === undefined &&
-      [...offsets].every(([queueId, offset]) => offset <= queues.minOffset(topic, queueId))
+      [...offsets].every(([queueId, offset]) => offset <= queues.minOffset(topic, queueId)) &&
+      // A queue that is kept for the group begins at its very offset.
+      !term.get(GroupActivity).needsOffsets(topic, group)
     if (!isExpired()) continue
     const { marks } = broker.groups.memory
     marks.add(pair)

@@ -72,7 +72,9 @@ export class GroupService {
     this.#broker = broker
     this.#store = broker.store
     const isNeeded = (group: string): boolean => hasClients(group) || !this.mayBeCreated(group)
-    this.#unused = new UnusedGroups(broker.store, broker.consumeHooks, isNeeded)
+    const isActive = (topic: string, group: string): boolean =>
+      broker.term.find(GroupActivity)?.isActive(topic, group, false) ?? true
+    this.#unused = new UnusedGroups(broker.store, broker.consumeHooks, isNeeded, isActive)
   }
 
   /** See `GroupActivity.record`. Does nothing on a follower. */

@@ -2,6 +2,8 @@ import { isSystemGroup, retryTopic } from '../../../protocol/index.ts'
 import type { GroupSettings, Store } from '../../../store/index.ts'
 import type { ConsumeHooks } from '../../core/consumeHooks.ts'
 import type { Yielder } from '../../core/largeResponses.ts'
+import { preSubscriptions } from './awaitedTopics.ts'
+import { hasBacklog } from './groupActivity.ts'
 
 /** Maximum number of groups removed at a time. */
 const CANDIDATES_MAX = 32
@@ -44,11 +46,19 @@ export class UnusedGroups {
   readonly #store: Store
   readonly #hooks: ConsumeHooks
   readonly #isNeeded: (group: string) => boolean
+  readonly #isActive: (topic: string, group: string) => boolean
 
   /**
    * `isNeeded` returns whether the group has a member or a request, or would not be created again.
+   * For `isActive`, see `Activity`.
    */
-  constructor(store: Store, hooks: ConsumeHooks, isNeeded: (group: string) => boolean) {
+  constructor(
+    store: Store,
+    hooks: ConsumeHooks,
+    isNeeded: (group: string) => boolean,
+    isActive: (topic: string, group: string) => boolean
+  ) {
+    this.#isActive = isActive
     this.#store = store
     this.#hooks = hooks
     this.#isNeeded = isNeeded
@@ -66,23 +76,43 @@ export class UnusedGroups {
     const { groups, offsets, offsetBytes } = this.#store.tables
     const withoutOffsets: string[] = []
     const withOffsets: string[] = []
+    const awaiting = await this.#awaiting(yielder)
     for (const name of groups.keys()) {
       const pause = yielder.step()
       if (pause !== null) await pause
       const found = offsetBytes.of(name) > 0 ? withOffsets : withoutOffsets
-      if (found.length >= CANDIDATES_MAX || !this.isUnused(name)) continue
+      if (found.length >= CANDIDATES_MAX || awaiting.has(name) || !this.isUnused(name)) continue
       found.push(name)
       if (withoutOffsets.length >= CANDIDATES_MAX) break
     }
     if (withoutOffsets.length > 0)
       return { groups: this.#batchOf(withoutOffsets), cleanOffsets: false }
     if (offsets.size >= OFFSETS_PER_GROUP * groupsMax)
-      return { groups: await this.#outdated(yielder), cleanOffsets: true }
+      return { groups: await this.#outdated(awaiting, yielder), cleanOffsets: true }
     const ordering = this.#hooks.inFlightMessages?.orderedGroups()
     return {
       groups: this.#batchOf(withOffsets.filter(name => !ordering?.has(name))),
       cleanOffsets: false
     }
+  }
+
+  /** Returns the groups whose debt rests on a pre-subscription, which their removal would end. */
+  async #awaiting(yielder: Yielder): Promise<Set<string>> {
+    const groups = new Set<string>()
+    for (const key of [...preSubscriptions(this.#store)]) {
+      await yielder.step()
+      const [topic, group] = key.split('@') as [string, string]
+      if (!this.#store.tables.offsets.has(key) && this.#isOwed(topic, group)) groups.add(group)
+    }
+    return groups
+  }
+
+  /**
+   * A full table takes the debts of groups that have left, as a full disk does. Otherwise groups
+   * with random names would fill it for good, and no new one could start.
+   */
+  #isOwed(topic: string, group: string): boolean {
+    return hasBacklog(this.#store, topic, group) && this.#isActive(topic, group)
   }
 
   #batchOf(groups: readonly string[]): string[] {
@@ -95,16 +125,17 @@ export class UnusedGroups {
    * Returns unused groups whose offsets are all at or before the first message that is left, as
    * after the retention time (`ConsumerOffsetManager.scanUnsubscribedTopic`).
    */
-  async #outdated(yielder: Yielder): Promise<readonly string[]> {
+  async #outdated(awaiting: ReadonlySet<string>, yielder: Yielder): Promise<readonly string[]> {
     const { queues, tables } = this.#store
-    const current = new Set<string>()
+    const current = new Set(awaiting)
     for (const [key, offsets] of tables.offsets) {
       await yielder.step()
       const at = key.indexOf('@')
       const group = key.slice(at + 1)
       if (current.has(group)) continue
       const topic = key.slice(0, at)
-      if (this.#store.retention.isProtected(topic, group)) current.add(group)
+      if (this.#store.retention.isProtected(topic, group) || this.#isOwed(topic, group))
+        current.add(group)
       for (const [queueId, offset] of offsets)
         if (offset > queues.minOffset(topic, queueId)) current.add(group)
     }

@@ -1,4 +1,4 @@
-import { isOrderedByKey } from '../../../protocol/index.ts'
+import { isOrderedByKey, retryTopic } from '../../../protocol/index.ts'
 import type { LocksView } from '../../locks/table.ts'
 import type { GroupsView } from '../../metadata/groups.ts'
 import { type OffsetTables, offsetOf, putOffset } from '../../metadata/offsets.ts'
@@ -82,6 +82,15 @@ function backlogOf({ topic, group, keys }: KeyedProgress, from: number, to: numb
   return { topic, group, messages, firstPosition }
 }
 
+/** The offset of their retry topic has passed these messages, so nothing else keeps them. */
+function strandedIn({ valueTable }: Needs, from: number, to: number): Backlog[] {
+  return [...STRANDED.entries({ values: name => valueTable.of(name) })].flatMap(([key, name]) => {
+    const [firstPosition, group] = [Number(key), name.slice(name.indexOf('@') + 1)]
+    if (firstPosition < from || firstPosition >= to) return []
+    return { topic: retryTopic(group), group, messages: 1, firstPosition }
+  })
+}
+
 export const keyedTable = {
   feature: { name: 'order by key', isNeededBy: ({ attributes }) => isOrderedByKey(attributes) },
   create: (_: unknown, secret: string): Own => ({ keyed: new KeyedTable(secret) }),
@@ -121,7 +130,10 @@ export const keyedTable = {
     (keyed.find(topic, group)?.timeMs ?? Number.NEGATIVE_INFINITY) >= sinceMs,
   ordersTopic,
   cursorOf: ({ keyed }, topic, group) => keyed.find(topic, group)?.cursor,
-  backlogsIn: ({ keyed }, from, to) => Array.from(keyed.all(), each => backlogOf(each, from, to)),
+  backlogsIn: (tables, from, to) => [
+    ...Array.from(tables.keyed.all(), each => backlogOf(each, from, to)),
+    ...strandedIn(tables, from, to)
+  ],
   invariants: {
     'only keys have failures': ({ keyed }) =>
       keyed.usage.total > 0 || keyed.failureUsage.total === 0

@@ -5,6 +5,7 @@ import {
   requestOf,
   TopicReaders
 } from '../../../../protocol/index.ts'
+import { isStatic } from '../../../../store/index.ts'
 import type { AdminContext } from '../../../admin/context.ts'
 import { STORED_GROUPS } from '../../../cluster/registration/storedGroups.ts'
 import type { Feature } from '../../../core/feature.ts'
@@ -14,6 +15,8 @@ import { otherPlacements } from '../../cluster/clusterMetadata/storedPlacements.
 import { adoptReaders, isAwaited } from './readers.ts'
 
 const RETRY_MS = 2_000
+/** Interval at which the groups of earlier segments are queried again, for new ones, ms. */
+const SEGMENTS_MS = 600_000
 
 /**
  * Adopts the consumer groups that a new topic has at the other broker groups, so that they start at
@@ -21,7 +24,12 @@ const RETRY_MS = 2_000
  */
 export function addedTopics(broker: AdminContext): Feature {
   return {
-    lead: term => void term.periodic(RETRY_MS, () => adoptAll(broker, term).catch(() => {}))
+    lead(term) {
+      term.periodic(RETRY_MS, () => adoptAll(broker, term).catch(() => {}))
+      const done = new Set<string>()
+      term.periodic(RETRY_MS, () => adoptOfEarlierSegments(broker, done))
+      term.every(SEGMENTS_MS, () => done.clear())
+    }
   }
 }
 
@@ -40,6 +48,32 @@ async function adoptAll(broker: AdminContext, term: LeaderTerm): Promise<void> {
     }
     if (!hosts.some(each => failed.has(each)))
       await term.execute(ADDED_TOPICS.put(topic, null), { topic })
+  }
+}
+
+/**
+ * A queue of a static topic may have moved here while a group still reads its earlier segments.
+ * That group has no offset here yet, but retention must keep this segment for it. `done` has
+ * the queries that have succeeded.
+ */
+async function adoptOfEarlierSegments(broker: AdminContext, done: Set<string>): Promise<void> {
+  const { tables } = broker.store
+  const own = broker.config.settings.brokerName
+  const failed = new Set<string>()
+  for (const { topicName, mapping } of [...tables.topics.values()].filter(isStatic)) {
+    const earlier = Object.values(mapping.queues).flatMap(segments => {
+      const names = segments.map(({ bname }) => bname)
+      return names.slice(0, Math.max(0, names.lastIndexOf(own)))
+    })
+    for (const name of new Set(earlier)) {
+      const key = `${topicName} ${mapping.epoch} ${name}`
+      if (name === own || done.has(key) || failed.has(name)) continue
+      if (isReadOnly(STORED_GROUPS.get(tables, name)?.state)) continue
+      await adoptFrom(broker, name, topicName).then(
+        () => done.add(key),
+        () => failed.add(name)
+      )
+    }
   }
 }
 

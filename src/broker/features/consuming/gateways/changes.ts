@@ -17,6 +17,7 @@ import type { SendRejection } from '../../../produce/validation/index.ts'
 import type { DeliveryContext } from '../delivery/context.ts'
 import { homeRejection } from './movedHomes.ts'
 import { gatewayValues, needsExactUsage, sessionCapacity } from './quotas.ts'
+import { SubscriberIndex } from './subscriberIndex.ts'
 import { readValues } from './values.ts'
 
 /**
@@ -89,8 +90,10 @@ export async function applyChanges(
         result.refused.push(rejectionEntry(at, TOO_LARGE))
       }
       const attempt = attemptOf(requested, gateway)
-      const execute = (): Promise<unknown> =>
-        term.execute(commandOf(requested), mandatory({ account }))
+      const execute = async (): Promise<void> => {
+        await term.execute(commandOf(requested), mandatory({ account }))
+        term.find(SubscriberIndex)?.written(requested)
+      }
       executing.push((attempt ? audit.recordChange(attempt, execute) : execute()).catch(failed))
       changed.set(changeKey, requested.value)
     } else {

@@ -7,6 +7,9 @@ import type { GatewayPops } from './pops.ts'
 import { GatewayQuotas } from './quotas.ts'
 
 export { topRetainedUsage, topSessionUsage } from './quotas.ts'
+export { SubscriberIndex } from './subscriberIndex.ts'
+export { reportedSubscribers, SubscriberReports } from './subscriberReports.ts'
+export { ALL_TOPICS, type Subscriber } from './subscribers.ts'
 
 /** Handlers for gateways of other protocols, which keep their state in the log. */
 export function gatewayHandlers(

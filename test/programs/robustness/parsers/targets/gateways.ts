@@ -5,7 +5,7 @@ import { addressOf } from '../../../../../src/amqp/addresses.ts'
 import { FRAME_BYTES_MAX, FrameSocket, protocolHeader } from '../../../../../src/amqp/frames.ts'
 import { lookupOf, parseSentMessage, storedProperties } from '../../../../../src/amqp/message.ts'
 import { parseSelector, SelectorError } from '../../../../../src/amqp/selector.ts'
-import { LevelTree, matches } from '../../../../../src/client/message/levelTree.ts'
+import { LevelTree } from '../../../../../src/client/message/levelTree.ts'
 import { readMessages } from '../../../../../src/client/message/received.ts'
 import {
   isSupported,
@@ -19,6 +19,7 @@ import {
   type PacketReceiver
 } from '../../../../../src/mqtt/packets/codec.ts'
 import type { Socket } from '../../../../../src/platform/index.ts'
+import { matches } from '../../../../../src/protocol/bodies/extensions/mqttTopics.ts'
 import { FakeClock } from '../../../../helpers/fakeClock.ts'
 import { SeededRandom } from '../../../../helpers/seededRandom.ts'
 import {

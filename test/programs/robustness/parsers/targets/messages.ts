@@ -2,11 +2,11 @@
 import avro from 'avsc'
 import { BATCH_MESSAGES_MAX } from '../../../../../src/broker/produce/send/batch.ts'
 import { PropertyScan } from '../../../../../src/broker/produce/validation/propertyScan.ts'
-import { mqttTopicOf } from '../../../../../src/client/message/mqttTopics.ts'
 import { readMessages } from '../../../../../src/client/message/received.ts'
 import { readTraces } from '../../../../../src/client/trace/traceRecords.ts'
 import { countAvro } from '../../../../../src/dashboard/schemas/avroCount.ts'
 import { WorkBudget } from '../../../../../src/dashboard/schemas/decode.ts'
+import { mqttTopicOf } from '../../../../../src/protocol/bodies/extensions/mqttTopics.ts'
 import {
   BatchReader,
   ByteRange,

@@ -1,20 +1,13 @@
-/** Maps between MQTT topics and stored messages, for the gateway and for tools. */
-import { BoundedMap } from '../../platform/index.ts'
-import {
-  GatewayTopic,
-  isForbiddenForSending,
-  isSystemTopic,
-  javaHash,
-  MessageProperty,
-  ORIGIN_MQTT_TOPIC,
-  topicProblem
-} from '../../protocol/index.ts'
+/** Maps between MQTT topics and stored messages, for the gateway, brokers and tools. */
+
+import { javaHash, MessageProperty, ORIGIN_MQTT_TOPIC } from '../../messages/properties.ts'
+import { GatewayTopic, isForbiddenForSending, isSystemTopic, topicProblem } from '../../names.ts'
 
 const GATEWAY_TOPIC: string = GatewayTopic.MQTT
 const LIGHT_QUEUE_PREFIX = '%LMQ%'
 const KNOWN_MAX = 10_000
 /** RocketMQ topics by first level. */
-const known = new BoundedMap<string, string>(KNOWN_MAX)
+const known = new Map<string, string>()
 /** The last lookup: messages in a row mostly share their first level. */
 let lastFirst = GATEWAY_TOPIC
 let lastRocketTopic = GATEWAY_TOPIC
@@ -38,6 +31,7 @@ function rocketTopicOfLevel(first: string): string {
     !isSystemTopic(first) &&
     !isForbiddenForSending(first)
   const rocketTopic = isName ? first : GATEWAY_TOPIC
+  if (known.size >= KNOWN_MAX) known.clear()
   known.set(first, rocketTopic)
   return rocketTopic
 }
@@ -91,4 +85,26 @@ export function isTopicName(topic: string): boolean {
 export function beginsWithWildcard(filter: string): boolean {
   const first = firstLevelOf(filter)
   return first === '+' || first === '#'
+}
+
+/** Whether a topic filter matches a topic. */
+export function matches(filter: string, topic: string): boolean {
+  if (topic.startsWith('$') && !filter.startsWith('$')) return false
+  let at = 0
+  for (let from = 0; from <= filter.length; ) {
+    const level = filter.slice(from, levelEnd(filter, from))
+    if (level === '#') return true
+    if (at > topic.length) return false
+    const end = levelEnd(topic, at)
+    if (level !== '+' && level !== topic.slice(at, end)) return false
+    from += level.length + 1
+    at = end + 1
+  }
+  return at > topic.length
+}
+
+/** Returns the end of the level that begins at `at`. Splitting names costs more than matching. */
+export function levelEnd(name: string, at: number): number {
+  const slash = name.indexOf('/', at)
+  return slash < 0 ? name.length : slash
 }
