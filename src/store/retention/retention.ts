@@ -562,10 +562,16 @@ export class Retention {
     if (this.#areClocksStable) return Number.POSITIVE_INFINITY
     const timeMs = this.#host.node().timeMs() - ageMs
     const { log, appliedIndex } = this.#host.node()
-    let position = 0
+    // The log may turn over much faster than its moved messages age.
+    const moved = this.#host.tables.kept.segments.findLast(each => each.lastTimeMs <= timeMs)
+    let position = moved?.end ?? 0
     await partitionPointIn(log.firstIndex, appliedIndex + 1, async index => {
-      const [entry] = await log.readEntries(index, 1).catch(ifDamaged([]))
-      if (entry === undefined || entry.timeMs > timeMs) return false
+      const [entry] = await log.readEntries(index, 1).catch((error: unknown) =>
+        // A trim that the same pass has decided runs meanwhile.
+        index < log.firstIndex ? [] : ifDamaged([])(error)
+      )
+      if (entry === undefined) return index < log.firstIndex
+      if (entry.timeMs > timeMs) return false
       position = entry.position + entry.bytes.length
       return true
     })

@@ -7,7 +7,7 @@ import {
   resolverOf,
   timeToLiveMs
 } from '../../protocol/index.ts'
-import { LIGHT_QUEUES } from '../metadata/moved.ts'
+import { LIGHT_QUEUES, rangeAt } from '../metadata/moved.ts'
 import type { QueueSizes } from '../queues/queueSizes.ts'
 import type { ReadableQueue } from '../read/readableQueues.ts'
 import { MARKERS_TOPIC } from '../storedMessageView.ts'
@@ -117,7 +117,9 @@ export class Survey {
       // Popped messages that cannot be moved are relocated, so the trim must be planned past them.
       const isHeld = (debt: Debt): boolean =>
         debt.kind !== 'inFlight' || this.#query.canMove || debt.position < host.tables.trim.position
-      const queues = this.#queuesOf(topic, debts.filter(isHeld))
+      const queues: QueueFacts[] = []
+      for (const facts of this.#queuesOf(topic, debts.filter(isHeld)))
+        queues.push(await this.#pastExpiredFile(facts))
       const hasReader = read.has(topic) || isSystemTopic(topic) || !isTopic(topic)
       this.topics.push({ topic, hasReader, queues, debts, ...(await this.#measure(topic, queues)) })
       checked += queues.length
@@ -180,6 +182,20 @@ export class Survey {
       const queue = readable.findUnits(topic, queueId)
       return queue === undefined ? [] : factsOf(queueId, queue)
     })
+  }
+
+  /**
+   * Moves the marks to the end of a file in which all messages of the queue have expired. A topic's
+   * `reserve.time` ends at its last expired message, and only whole files are deleted. The last file
+   * of a topic that gets no more messages would otherwise stay.
+   */
+  async #pastExpiredFile(facts: QueueFacts): Promise<QueueFacts> {
+    const { start, expiredEnd, idleEnd, owedFrom } = facts
+    const file =
+      expiredEnd > start ? rangeAt(this.#host.tables.kept.segments, expiredEnd) : undefined
+    if (file === undefined || (await this.firstFrom(facts, expiredEnd)) < file.end) return facts
+    const { end } = file
+    return { ...facts, ...marksOf(start, end, Math.max(end, idleEnd), Math.max(end, owedFrom)) }
   }
 
   async #measure(topic: string, queues: readonly QueueFacts[]) {
