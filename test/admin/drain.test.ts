@@ -19,12 +19,14 @@ import {
   halt,
   newDirectory,
   platform,
+  type Settings,
   serving,
   startBroker,
   until
 } from '../broker/helpers.ts'
 import { openConsole } from '../dashboard/console.ts'
 import { startNameServer } from '../namesrv/helpers.ts'
+import { moveAll } from '../store/moved/helpers.ts'
 
 const DRAIN = 'drainBrokerGroup -b b --routeWait 0'
 const DAY_MS = 86_400_000
@@ -33,7 +35,7 @@ const AT_B = { queue: { topic: 'T', brokerName: 'b', queueId: 0 } }
 const stateAt = (broker: Broker, name = 'b') => recordedGroups(broker).get(name)?.state
 
 /** Starts the groups `a` and `b` with the topics `T` and `Next`. */
-async function twoGroups(t: Test) {
+async function twoGroups(t: Test, more: Settings = {}) {
   const nameServer = await startNameServer(t, { directory: newDirectory() })
   const namesrvAddr = `127.0.0.1:${nameServer.server.port}`
   const admin = new Admin({ nameServers: namesrvAddr })
@@ -42,7 +44,7 @@ async function twoGroups(t: Test) {
   const listed = async (name: string) => (await admin.nameServers.clusters()).brokers.get(name)
   const start = async (brokerName: 'a' | 'b') => {
     const settings = { brokerName, namesrvAddr, storePathRootDir: stores[brokerName] }
-    const broker = await startBroker(t, { ...settings, recallMessageEnable: 'true' })
+    const broker = await startBroker(t, { ...settings, recallMessageEnable: 'true', ...more })
     await serving(broker)
     await eventually(async () => (await listed(brokerName))?.addresses.has(0))
     return broker
@@ -350,4 +352,15 @@ t.test('the console shows the progress of a drain', async t => {
   await shows(/The drain of b is not finished.*step 1 of 3.* 0 moved, 1 left.*To be moved/s)
   t.match(await run(DRAIN), { status: 0 })
   await shows(/^(?!.*is not finished).*removeBrokerGroup -b b.* 1 moved, 0 left/s)
+})
+
+t.test('unconsumed messages that were moved out of the log reach the other group', async t => {
+  const { a, b, mq, run } = await twoGroups(t, { mappedFileSizeCommitLog: '65536' })
+  for (let n = 0; n < 12; n++)
+    await mq.send('T', platform.random.bytes(9_000).toString('hex'), AT_B)
+  const { physicalOffset } = (await b.store.lookups.unit('T', 0, 0))!
+  t.ok((await moveAll(b.store, { T: { '*': 0 } })) > physicalOffset)
+  const { status, text } = await run(DRAIN)
+  t.equal(status, 0, text)
+  t.equal(a.store.queues.maxOffset('T', 0), 12)
 })
