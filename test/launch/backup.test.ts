@@ -15,6 +15,7 @@ import { eventually, platform, serving, startBroker, TestClient, until } from '.
 import { Group } from '../broker/threeMembers.ts'
 import { startNameServer } from '../namesrv/helpers.ts'
 import { fingerprint, messagesOf, pull, raftOptions } from '../store/helpers.ts'
+import { moveAll } from '../store/moved/helpers.ts'
 import { objectStore } from './objectStore.ts'
 
 const QUEUES = 3
@@ -291,4 +292,27 @@ t.test('a running group is backed up, and restored as it was, to the last messag
     const foreign = await mqadmin('backup', '-b', address, '-d', position)
     t.match(foreign, { status: 1, err: /backups of another group/ })
   })
+})
+
+t.test('moved messages are restored from a folder and from an object store', async t => {
+  const root = t.testdir()
+  const broker = await startBroker(t, { mappedFileSizeCommitLog: String(SEGMENT_BYTES) })
+  await serving(broker)
+  await fill(t, broker, 4)
+  const all = await messages(broker.store)
+  t.ok((await moveAll(broker.store, { T: { '*': 0 } })) >= 2 * SEGMENT_BYTES)
+  const { url } = await objectStore(t)
+  const keys = { AWS_ACCESS_KEY_ID: 'key', AWS_SECRET_ACCESS_KEY: 'secret' }
+  Object.assign(env, keys, { AWS_REGION: 'region-1', AWS_ENDPOINT_URL: url })
+  const { group } = broker.store.raft.status()
+  for (const [name, location] of [
+    ['folder', join(root, 'backups')],
+    ['objects', 's3://backups/mq']
+  ] as const) {
+    await done(t, 'backup', '-b', broker.address, '-d', location)
+    const restore = ['restore', '-d', location, '-g', group, '-c', await configFile(root, name)]
+    t.match((await mqadmin(...restore)).out, /moved out of the log: 0\.\d MiB in \d files/)
+    await done(t, ...restore, '-y')
+    sameMessages(t, (await contentOf(join(root, name))).messages, all)
+  }
 })

@@ -216,6 +216,7 @@ export const restore = command({
     const { assertNoStore, planBackupRestore, restoreBackup } = await loadStore()
     await assertNoStore(platform.disk, directory)
     const plan = await planBackupRestore(target, untilMs)
+    const { moved = [] } = plan.manifest
     yield {
       type: 'plan' as const,
       folder: sourceFolder,
@@ -223,6 +224,8 @@ export const restore = command({
       requestedMs: untilMs,
       firstIndex: plan.manifest.start.index + 1,
       lastIndex: plan.manifest.index,
+      movedFiles: moved.length,
+      movedBytes: moved.reduce((sum, { bytes }) => sum + bytes, 0),
       // Only a tiered storage folder contains a slash.
       hasOlderInBucket: sourceFolder.includes('/') && plan.manifest.start.index > 0,
       isBucketConfigured: isTieredSource
@@ -260,6 +263,8 @@ export const restore = command({
       return `Restored into ${step.directory}. ${startText(step.isMember)}`
     const { folder, timeMs, requestedMs, firstIndex, lastIndex } = step
     let text = `${folder} as of ${zonedTimeText(timeMs)}: entries ${firstIndex} to ${lastIndex}\n`
+    if (step.movedFiles > 0)
+      text += `Older messages that were moved out of the log: ${mib(step.movedBytes)} in ${step.movedFiles} files.\n`
     if (requestedMs !== null && requestedMs !== timeMs)
       text += `Entries between this backup and the next one were deleted before they were copied: nothing closer to ${zonedTimeText(requestedMs)} can be restored.\n`
     if (step.hasOlderInBucket)

@@ -2,19 +2,30 @@
 
 import { crc32 } from 'node:zlib'
 import { forEachConcurrently, groupBy } from '../../platform/index.ts'
-import { type Manifest, manifestBytes, STATE_NAME } from '../../raft/index.ts'
+import {
+  type CopiedFile,
+  type Manifest,
+  manifestBytes,
+  movedPartName,
+  STATE_NAME
+} from '../../raft/index.ts'
+import { parseMovedName } from '../moved/movedFile.ts'
 import {
   type BackupPoint,
   type Catalog,
   logPart,
+  movedKey,
+  movedPart,
   nameOf,
   PART_BYTES,
   readLogParts,
+  type StoredFile,
   type StoredPart,
   statePart
 } from './backupFiles.ts'
 import type { BackupTarget } from './backupTarget.ts'
 import { clearSecretsInLog, clearSecretsInState } from './clearSecrets.ts'
+import { copyMovedFile, readMovedParts } from './movedParts.ts'
 import { damageOf, differenceFrom, writeVerified } from './verify.ts'
 
 /** Bytes of earlier backups whose checksums one run compares. The next run continues there. */
@@ -63,8 +74,13 @@ export class BackupCopy {
     const isNeeded = ({ first, end }: StoredPart): boolean =>
       end > start.position && first < endPosition
     const known = last?.log.filter(isNeeded) ?? []
-    await this.#checkSizes(known)
-    const verifiedUntil = await this.#checkSums(known, last?.verifiedUntil ?? 0)
+    const offered = new Set(this.#manifest.moved?.map(movedKey))
+    const knownFiles = last?.moved?.filter(file => offered.has(movedKey(file))) ?? []
+    const earlier = [...knownFiles.flatMap(partsByPosition), ...known]
+    await this.#checkSizes(earlier)
+    const verifiedUntil = await this.#checkSums(earlier, last?.verifiedUntil ?? 0)
+    // These come first, because the member may rewrite them once the log and the state are read.
+    const moved = await this.#movedFiles(knownFiles)
     const names = new Set(known.map(({ name }) => name))
     // Parts of interrupted runs and of older versions.
     const listed = (await readLogParts(this.#options.target)).filter(({ name }) => !names.has(name))
@@ -79,7 +95,7 @@ export class BackupCopy {
       state.push(await this.#copy(bytes, (...rest) => statePart(this.#point, first, end, ...rest)))
       this.#advance(bytes.length)
     }
-    return { log, state, verifiedUntil }
+    return { log, state, moved, verifiedUntil }
   }
 
   /** Writes a small file and reads it back, with a few attempts. */
@@ -113,6 +129,46 @@ export class BackupCopy {
         this.#recordDamage(name, await damageOf(target, name, end - first, isValid))
     }
     return 0
+  }
+
+  /** Returns all files of moved messages, reusing the intact parts of those in `known`. */
+  async #movedFiles(known: readonly StoredFile[]): Promise<StoredFile[]> {
+    const { moved = [] } = this.#manifest
+    if (moved.length === 0) return []
+    const byKey = new Map(known.map(file => [movedKey(file), file]))
+    // Parts of interrupted runs, and of backups from another member before the last one.
+    const listed = groupBy(await readMovedParts(this.#options.target), ({ file }) => movedKey(file))
+    const files: StoredFile[] = []
+    for (const file of moved) {
+      const stored = byKey.get(movedKey(file))
+      if (stored?.parts.every(({ name }) => !this.damage.has(name))) {
+        files.push(stored)
+        this.#advance(file.bytes)
+        continue
+      }
+      const others = listed.get(movedKey(file))?.map(({ part }) => part) ?? []
+      files.push(await this.#movedFile(file, [...(stored?.parts ?? []), ...others]))
+    }
+    return files
+  }
+
+  #movedFile(file: CopiedFile, found: readonly StoredPart[]): Promise<StoredFile> {
+    const { source, target } = this.#options
+    const read = (offset: number, length: number): Promise<Buffer> =>
+      source.read(this.#manifest.snapshotId, movedPartName(file.name), offset, length)
+    const store = async (bytes: Buffer, first: number, crc: number): Promise<StoredPart> => {
+      this.#advance(bytes.length)
+      for (const part of found) {
+        if (part.first !== first || this.damage.has(part.name)) continue
+        if (part.crc !== null) return part
+        if ((await differenceFrom(target, part.name, bytes)) === null) return { ...part, crc }
+      }
+      return await this.#copy(bytes, (...rest) =>
+        movedPart(file, first, first + bytes.length, ...rest)
+      )
+    }
+    // A member verifies a file whose first byte is requested twice in a row.
+    return copyMovedFile(file, { read, store, reportDamage: () => read(0, 1) })
   }
 
   /** Returns consecutive parts that cover the segment, reusing those in `found`. */
@@ -189,4 +245,10 @@ export class BackupCopy {
     this.#doneBytes += bytes
     this.#options.progress(this.#doneBytes, this.#allBytes)
   }
+}
+
+/** Returns the parts of a file at the positions of its segment, the order in which checks proceed. */
+function partsByPosition({ name, parts }: StoredFile): StoredPart[] {
+  const { first: base } = parseMovedName(name)!
+  return parts.map(part => ({ ...part, first: base + part.first, end: base + part.end }))
 }

@@ -3,16 +3,19 @@
  *
  *    log/<position>-<bytes>           a part of the log, from this position on
  *    state/<index>-<time>-<offset>    a part of the derived state as of entry <index>
+ *    moved/<file>-<offset>            a part of a file of moved messages (`movedKey`)
  *    catalogs/<index>-<time>          the parts that a point needs, with their checksums
  *    points/<index>-<time>            the manifest of a snapshot; it makes the others valid
  *    latest/point                     the name of the newest point; written last
  *
  * Numbers have 20 digits. The name of a part may end with `-<attempt>` (R-H9). Parts of the log are
- * shared by all backups, and may overlap: committed bytes never change.
+ * shared by all backups, and may overlap: committed bytes never change. Backups also share the
+ * parts of a file of moved messages, until it is rewritten.
  */
 
 import { crc32 } from 'node:zlib'
 import { compareText } from '../../protocol/index.ts'
+import type { CopiedFile } from '../../raft/index.ts'
 import { paddedPosition } from '../sorted/directory.ts'
 import type { BackupTarget } from './backupTarget.ts'
 import { readIfExists } from './verify.ts'
@@ -21,6 +24,7 @@ import { readIfExists } from './verify.ts'
 export const PART_BYTES = 16 * 1024 * 1024
 /** Folder of the parts that tiered storage has sorted (sortedWindow.ts). */
 export const SORTED_FOLDER = 'sorted'
+export const MOVED_FOLDER = 'moved'
 
 /** A restore point: a moment to which the group can be restored. */
 export interface BackupPoint {
@@ -30,7 +34,7 @@ export interface BackupPoint {
   readonly timeMs: number
 }
 
-/** Bytes [first, end) of the log or of a state, in a file of the target. */
+/** Bytes [first, end) of the log, a state or a file of moved messages, in a file of the target. */
 export interface StoredPart {
   readonly name: string
   readonly first: number
@@ -41,18 +45,31 @@ export interface StoredPart {
   readonly crc: number | null
 }
 
+/** A file of moved messages, with the consecutive parts that cover it. */
+export interface StoredFile extends CopiedFile {
+  readonly parts: readonly StoredPart[]
+}
+
 /** The files of a point. Versions before this format wrote none. */
 export interface Catalog {
   readonly log: readonly StoredPart[]
   /** Parts of sorted windows, with their names in `SORTED_FOLDER`. */
   readonly sorted?: readonly StoredPart[] | undefined
   readonly state: readonly StoredPart[]
+  /** In log order. Absent if there are none. */
+  readonly moved?: readonly StoredFile[] | undefined
   /** Position of the log at which the next backup continues to compare checksums. */
   readonly verifiedUntil: number
 }
 
 type Row = [first: number, end: number, attempt: number, crc: number | null]
-type EncodedCatalog = Pick<Catalog, 'verifiedUntil'> & { log: Row[]; sorted?: Row[]; state: Row[] }
+
+interface EncodedCatalog extends Pick<Catalog, 'verifiedUntil'> {
+  readonly log: Row[]
+  readonly sorted?: Row[]
+  readonly state: Row[]
+  readonly moved?: (CopiedFile & { readonly parts: Row[] })[]
+}
 
 function isRow(row: Row): boolean {
   return Number.isSafeInteger(row[0]) && Number.isSafeInteger(row[1])
@@ -89,6 +106,19 @@ export function statePart(point: BackupPoint, ...[first, end, attempt, crc]: Row
   return { name, first, end, attempt, crc }
 }
 
+/**
+ * Returns `<first position>-<end position>-<bytes>-<crc>`, which identifies the bytes of a file.
+ * Rewrites, and the files of other members, have the same positions.
+ */
+export function movedKey({ name, bytes, crc }: CopiedFile): string {
+  return `${name}-${nameOf(bytes, crc)}`
+}
+
+export function movedPart(file: CopiedFile, ...[first, end, attempt, crc]: Row): StoredPart {
+  const name = withAttempt(`${MOVED_FOLDER}/${movedKey(file)}-${nameOf(first)}`, attempt)
+  return { name, first, end, attempt, crc }
+}
+
 /** Returns the numbers of each listed name that has at least two, ascending. */
 export async function numbersIn(target: BackupTarget, folder: string): Promise<number[][]> {
   const names = [...(await target.list(folder))].sort(compareText)
@@ -116,7 +146,7 @@ export async function readStateParts(
  * Returns a CRC-32 of four bytes, followed by JSON.
  * @throws RangeError for a part beyond position 2^53 - 1, for which `readCatalog` would drop all.
  */
-export function encodeCatalog({ log, sorted, state, ...rest }: Catalog): Buffer {
+export function encodeCatalog({ log, sorted, state, moved = [], ...rest }: Catalog): Buffer {
   const row = ({ first, end, attempt, crc }: StoredPart): Row => {
     const fields: Row = [first, end, attempt, crc]
     if (!isRow(fields)) throw new RangeError(`a part from ${first} to ${end}, limit 2^53 - 1`)
@@ -126,6 +156,8 @@ export function encodeCatalog({ log, sorted, state, ...rest }: Catalog): Buffer 
     log: log.map(row),
     sorted: sorted?.map(row),
     state: state.map(row),
+    moved:
+      moved.length === 0 ? undefined : moved.map(file => ({ ...file, parts: file.parts.map(row) })),
     ...rest
   })
   const bytes = Buffer.from(`    ${json}`)
@@ -147,6 +179,10 @@ export async function readCatalog(
     ...found,
     log: found.log.map(row => logPart(...row)),
     sorted: found.sorted?.map(row => logPart(...row)),
-    state: found.state.map(row => statePart(point, ...row))
+    state: found.state.map(row => statePart(point, ...row)),
+    moved: found.moved?.map(file => ({
+      ...file,
+      parts: file.parts.map(row => movedPart(file, ...row))
+    }))
   }
 }

@@ -1,6 +1,7 @@
 /** Creates a single-member group from a backup. */
 
 import { join } from 'node:path'
+import { reasonOf } from '../../platform/index.ts'
 import { getStoreTimestamp } from '../../protocol/index.ts'
 import {
   copyNewLog,
@@ -14,13 +15,16 @@ import {
   type MissingPart,
   makeNewGroup,
   manifestBytes,
+  movedNameOf,
   type NewGroup,
   pendingInstall,
-  STATE_NAME
+  STATE_NAME,
+  withMovedFiles
 } from '../../raft/index.ts'
 import { loadState, recordsOf } from '../checkpoint/stateDump.ts'
 import { openLevelStore } from '../database/levelStore.ts'
 import { completeCrc } from '../migrations/partialChecksum.ts'
+import { parseMovedName } from '../moved/movedFile.ts'
 import { DERIVED_DIRECTORIES, rebuildStore } from '../offline/rebuildStore.ts'
 import type { StoreOptions } from '../options.ts'
 import { percentOf } from '../repair/percent.ts'
@@ -37,9 +41,9 @@ const SPACE_FACTOR = 1.3
 const MIB = 1024 * 1024
 
 export interface BackupPlan {
-  /** The log and the state to restore. */
+  /** The log, the moved messages and the state to restore. */
   readonly manifest: Manifest
-  /** The backup whose state is used; null if the log alone is enough. */
+  /** The backup whose state and moved messages are used; null if the log alone is enough. */
   readonly base: BackupPoint | null
   /** The backups whose catalogs name the parts of the log. */
   readonly points: readonly BackupPoint[]
@@ -143,8 +147,10 @@ function joined(before: Manifest, next: Manifest): Manifest | null {
   const reached = older.at(-1)?.lastIndex ?? start.index
   if (reached + 1 !== first.firstIndex || before.index + 1 < first.firstIndex) return null
   const { snapshotId, stateBytes, stateCrc, configuration, configurationIndex } = before
-  return {
-    ...next,
+  const { moved: _moved, lacking: _lacking, ...log } = next
+  const manifest: Manifest = {
+    ...log,
+    version: 1,
     start,
     segments: [...older, ...newer],
     snapshotId,
@@ -154,6 +160,10 @@ function joined(before: Manifest, next: Manifest): Manifest | null {
     configuration,
     configurationIndex
   }
+  // The files of `next` may lack messages that were deleted between the two. The restored member
+  // moves the segments that it gets itself, when it applies their trims.
+  const moved = before.moved?.filter(({ name }) => parseMovedName(name)!.end <= start.position)
+  return withMovedFiles(manifest, { moved: moved ?? [], lacking: [] })
 }
 
 /**
@@ -297,15 +307,33 @@ async function partsOf({
     base === null
       ? new StoredBytes(target, [])
       : await StoredBytes.ofState(target, base, manifest.stateBytes)
+  const readMoved = await movedReaderOf(target, plan)
+  const read = ({ file, offset, bytes }: MissingPart): Promise<Buffer> => {
+    const moved = movedNameOf(file)
+    if (moved !== null) return readMoved(moved, offset, bytes)
+    return file === STATE_NAME ? state.read(offset, bytes) : log.read(Number(file) + offset, bytes)
+  }
   const allBytes = manifestBytes(manifest)
   let doneBytes = 0
-  return async ({ file, offset, bytes }) => {
-    const chunk =
-      file === STATE_NAME
-        ? await state.read(offset, bytes)
-        : await log.read(Number(file) + offset, bytes)
+  return async part => {
+    const chunk = await read(part)
     doneBytes += chunk.length
     progress('copying', percentOf(doneBytes, allBytes))
     return chunk
+  }
+}
+
+/** Returns a reader of the files of moved messages. It keeps one part of one file in memory. */
+async function movedReaderOf(
+  target: BackupTarget,
+  { manifest: { moved = [] }, points, base }: BackupPlan
+): Promise<(name: string, offset: number, length: number) => Promise<Buffer>> {
+  const open = await StoredBytes.ofMoved(target, base ?? points[0]!)
+  let last: { name: string; bytes: StoredBytes } | null = null
+  return (name, offset, length) => {
+    if (last?.name !== name) last = { name, bytes: open(moved.find(file => file.name === name)!) }
+    return last.bytes.read(offset, length).catch((error: unknown) => {
+      throw new Error(`the file of moved messages ${name}: ${reasonOf(error)}`, { cause: error })
+    })
   }
 }

@@ -1,9 +1,10 @@
 import { crc32 } from 'node:zlib'
-import type { Manifest } from '../../raft/index.ts'
+import type { CopiedFile, Manifest } from '../../raft/index.ts'
 import { Directory } from '../sorted/directory.ts'
 import {
   type BackupPoint,
   logPart,
+  movedKey,
   PART_BYTES,
   readCatalog,
   readLogParts,
@@ -14,6 +15,7 @@ import {
 } from './backupFiles.ts'
 import { readLatest } from './backupPoints.ts'
 import type { BackupTarget } from './backupTarget.ts'
+import { readMovedParts } from './movedParts.ts'
 import { inLogOrder, WINDOW_BYTES, windowNames } from './sortedWindow.ts'
 import { readIfExists } from './verify.ts'
 
@@ -94,6 +96,29 @@ export class StoredBytes {
           statePart(point, offset, Math.min(offset + PART_BYTES, stateBytes), attempt, null)
         )
     return new StoredBytes(target, (await readCatalog(target, point))?.state ?? [], findMore)
+  }
+
+  /** Resolves to a function that opens each file of moved messages of a point. */
+  static async ofMoved(
+    target: BackupTarget,
+    point: BackupPoint
+  ): Promise<(file: CopiedFile) => StoredBytes> {
+    const partsOf = async (of: BackupPoint | null): Promise<Map<string, readonly StoredPart[]>> => {
+      const { moved = [] } = (of && (await readCatalog(target, of))) ?? {}
+      return new Map(moved.map(file => [movedKey(file), file.parts]))
+    }
+    const catalogued = await partsOf(point)
+    return file => {
+      const key = movedKey(file)
+      // A later backup may have replaced a damaged part.
+      const findMore = async (): Promise<StoredPart[]> => [
+        ...((await partsOf(await readLatest(target))).get(key) ?? []),
+        ...(await readMovedParts(target)).flatMap(each =>
+          movedKey(each.file) === key ? each.part : []
+        )
+      ]
+      return new StoredBytes(target, catalogued.get(key) ?? [], findMore)
+    }
   }
 
   /** Returns at least the byte at `position`, at most `length` bytes. Rejects if there is none. */

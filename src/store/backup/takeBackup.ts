@@ -1,4 +1,5 @@
 /** Incrementally copies a snapshot of a running member to a backup target. */
+import { getOrInsert } from '../../platform/index.ts'
 import {
   decodeManifest,
   ENTRY_HEADER_BYTES,
@@ -7,12 +8,14 @@ import {
   type Manifest,
   manifestBytes
 } from '../../raft/index.ts'
+import { parseMovedName } from '../moved/movedFile.ts'
 import { BackupCopy, type BackupSource, type CopyOptions } from './backupCopy.ts'
 import {
   type BackupPoint,
   type Catalog,
   catalogName,
   encodeCatalog,
+  movedKey,
   nameOf,
   pointName,
   readCatalog,
@@ -21,6 +24,7 @@ import {
 } from './backupFiles.ts'
 import { isBefore, pointsFrom, publishPoint, readPoints } from './backupPoints.ts'
 import type { BackupTarget } from './backupTarget.ts'
+import { readMovedParts } from './movedParts.ts'
 import { damageOf } from './verify.ts'
 
 export interface BackupOptions extends CopyOptions {
@@ -35,7 +39,7 @@ export interface BackupOptions extends CopyOptions {
 
 export interface BackupReport {
   readonly point: BackupPoint
-  /** Bytes of the log and the state as of this point. */
+  /** Bytes of the log, the moved messages and the state as of this point. */
   readonly allBytes: number
   readonly copiedBytes: number
   /** The damage of each part from earlier runs that had to be copied again. */
@@ -57,6 +61,11 @@ export async function takeBackup(options: BackupOptions): Promise<BackupReport> 
   const manifest = decodeManifest(snapshot.manifest)
   if (manifest === null)
     throw new Error('this version does not understand the snapshot: use the mqadmin of the broker')
+  const [lacking] = manifest.lacking ?? []
+  if (lacking !== undefined)
+    throw new Error(
+      `the broker's file of moved messages ${lacking} is missing or damaged: copy from another member, or try again after its repair`
+    )
   const point = { index: manifest.index, timeMs: snapshot.timeMs }
   const newest = await pointsFrom(target, await readPoints(target)).next()
   const last = newest.done === true ? null : newest.value
@@ -69,7 +78,8 @@ export async function takeBackup(options: BackupOptions): Promise<BackupReport> 
     ...manifest,
     previous: last?.point
   })
-  const used = new Set(catalog.log.map(({ name }) => name))
+  const movedParts = catalog.moved?.flatMap(({ parts }) => parts) ?? []
+  const used = new Set([...catalog.log, ...movedParts].map(({ name }) => name))
   // An account that may not delete can still back up.
   for (const name of copy.damage.keys())
     if (!used.has(name)) await target.remove(name).catch(() => {})
@@ -110,11 +120,12 @@ async function assertSameLog(source: BackupSource, now: Manifest, before: Manife
 async function assertPartsExist(
   target: BackupTarget,
   { segmentBytes }: Manifest,
-  { log, state }: Catalog
+  { log, state, moved = [] }: Catalog
 ): Promise<void> {
-  // Such a run removes whole segments, each from its start.
+  // Such a run removes whole segments and files, each from its start.
   for (const { name, first, end } of [
     ...log.filter(part => part.first % segmentBytes === 0),
+    ...moved.map(({ parts }) => parts[0]!),
     ...state
   ])
     if ((await damageOf(target, name, end - first)) !== null)
@@ -130,8 +141,12 @@ async function removeOld(
   if (keepMs === null && keepCount === null)
     return { removedPoints: 0, oldest: listed[0] ?? newest }
   const points: (BackupPoint & { start: number })[] = []
-  for await (const { point, manifest } of pointsFrom(target, listed))
+  const files = new Map<string, NeededFile>()
+  for await (const { point, manifest } of pointsFrom(target, listed)) {
     points.push({ ...point, start: manifest.start.position })
+    for (const file of manifest.moved ?? [])
+      getOrInsert(files, movedKey(file), () => ({ name: file.name, until: point }))
+  }
   points.reverse()
   const firsts: number[] = []
   // A restore to a time continues from the point before it.
@@ -152,5 +167,36 @@ async function removeOld(
     if (isBefore(point, oldest)) await target.remove(name)
   for (const { name, end } of await readLogParts(target))
     if (end <= start) await target.remove(name)
+  await removeOldMoved(target, files, oldest, start)
   return { removedPoints: first, oldest }
+}
+
+/** A file of moved messages, and the newest point that has it. */
+interface NeededFile {
+  readonly name: string
+  readonly until: BackupPoint
+}
+
+/**
+ * Removes the files of moved messages that no point from `oldest` on needs. `files` are by
+ * `movedKey`. `start`: the lowest start of the log in those points.
+ */
+async function removeOldMoved(
+  target: BackupTarget,
+  files: ReadonlyMap<string, NeededFile>,
+  oldest: BackupPoint,
+  start: number
+): Promise<void> {
+  const kept = [...files.values()].filter(({ until }) => !isBefore(until, oldest))
+  const segments = new Set(kept.map(({ name }) => name))
+  for (const { file, part } of await readMovedParts(target)) {
+    const until = files.get(movedKey(file))?.until
+    // A run at another member may be writing a file that no point has yet. If an interrupted run
+    // has left it instead, it is removed with the last file of its segment.
+    const isObsolete =
+      until === undefined
+        ? !segments.has(file.name) && parseMovedName(file.name)!.end <= start
+        : isBefore(until, oldest)
+    if (isObsolete) await target.remove(part.name)
+  }
 }

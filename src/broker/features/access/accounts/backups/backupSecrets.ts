@@ -1,6 +1,6 @@
 import { LogOnce, reasonOf, type Timer } from '../../../../../platform/index.ts'
 import { type RemotingCommand, RequestCode, typedRequest } from '../../../../../protocol/index.ts'
-import { STATE_NAME } from '../../../../../raft/index.ts'
+import { movedNameOf, STATE_NAME } from '../../../../../raft/index.ts'
 import { isRedacted, redactRange, SECRET_NAMESPACES } from '../../../../../store/index.ts'
 import type { Feature } from '../../../../core/feature.ts'
 import type { Handler } from '../../../../core/handler.ts'
@@ -73,15 +73,18 @@ function withCopies(handler: Handler, broker: SecurityContext, copies: SecretCop
   }
 }
 
-/** Redacts the ranges of the log that a backup reads. Its state was redacted when it was saved. */
+/**
+ * Redacts the ranges of the log that a backup reads. Its state was redacted when it was saved, and
+ * files of moved messages have no commands.
+ */
 function redacting(handler: Handler, { store }: SecurityContext): Handler {
   return {
     ...handler,
     async handle(request, ...rest) {
       const response: RemotingCommand | null = await handler.handle(request, ...rest)
       if (!response?.body) return response
-      const { name, offset } = typedRequest(RequestCode.RAFT_READ_BACKUP, request).header
-      if (name === STATE_NAME) return response
+      const { name = '', offset } = typedRequest(RequestCode.RAFT_READ_BACKUP, request).header
+      if (name === STATE_NAME || movedNameOf(name) !== null) return response
       const body = await redactRange(store.raft.log, Number(name) + Number(offset), response.body)
       return { ...response, body }
     }
