@@ -12,11 +12,14 @@ export {
   catalogName,
   encodeCatalog,
   logPart,
+  MOVED_FOLDER,
+  movedPart,
   nameOf,
   numbersOf,
   PART_BYTES,
   readCatalog,
   SORTED_FOLDER,
+  type StoredFile,
   type StoredPart,
   statePart,
   withAttempt
@@ -28,6 +31,7 @@ export {
   readManifest,
   readPoints
 } from './backup/backupPoints.ts'
+export { copyMovedFile } from './backup/movedParts.ts'
 export * from './backup/sortedWindow.ts'
 export * from './backup/verify.ts'
 export { redactEntry } from './checkpoint/redaction.ts'
@@ -43,6 +47,9 @@ export type {
 export { TIMER_TOPIC } from './features/timers/timers.ts'
 export { topicSeed } from './keyHash.ts'
 export { addKeys, type KeySink } from './keys/keySink.ts'
+export { rangeAt, type SegmentRange } from './metadata/moved.ts'
+export { movedFileName } from './moved/movedFile.ts'
+export { MovedSource } from './moved/movedSource.ts'
 export { type ConsumeQueue, UNIT_BYTES } from './queues/consumeQueue.ts'
 export { QUEUE_FILE_NAME } from './queues/queueFiles.ts'
 export type { BucketReader } from './read/wholeLog.ts'

@@ -221,7 +221,8 @@ export class Auditor implements TrimVerifier {
       else if ((await readIfExists(this.#bucket, markerName(folder))) === null)
         reason = `${markerName(folder)} is missing`
       const pieces = catalog?.log.filter(({ first }) => first >= tables.tiered.head!.stored) ?? []
-      this.#pointParts = { point, parts: [...pieces, ...(catalog?.state ?? [])] }
+      const moved = this.#fromRandom(catalog?.moved?.flatMap(({ parts }) => parts) ?? [])
+      this.#pointParts = { point, parts: [...moved, ...pieces, ...(catalog?.state ?? [])] }
     } else {
       const { name, first, end } = this.#pointParts.parts.pop()!
       reason = await damageOf(target, name, end - first)
@@ -238,6 +239,12 @@ export class Auditor implements TrimVerifier {
       'LMQ2001: The last restore point in tiered storage is unusable; writing a new one',
       { reason }
     )
+  }
+
+  /** Rotates the parts that points share, because each new point restarts their scan. */
+  #fromRandom(parts: readonly StoredPart[]): StoredPart[] {
+    const first = parts.length === 0 ? 0 : this.#host.platform.random.below(parts.length)
+    return [...parts.slice(first), ...parts.slice(0, first)]
   }
 
   /** Resolves to whether a part is intact, and remembers if not. Rejects if the bucket fails. */

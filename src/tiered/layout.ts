@@ -6,6 +6,7 @@
  *                              the bytes of a part follow from the log alone (R-H3)
  *    sums/<position>           checksums of such a part; written after it
  *    index/<position>          queues and keys of the messages in 128 MiB (indexObjects.ts)
+ *    moved/…                   only from before tiered storage was turned on (movedUploads.ts)
  *    sorted/…                  at feature level 4, `log` and `sums` of sealed segments are here,
  *                              in the order of store/backup/sortedWindow.ts
  *

@@ -2,9 +2,11 @@
  * Removes expired objects from the group's own folder. It uses the applied start position of tiered
  * storage, which never decreases, so even a deposed leader removes nothing that is needed (R-H4).
  */
-import { decodeManifest } from '../raft/index.ts'
+import { decodeManifest, type Manifest } from '../raft/index.ts'
 import {
   type BackupPoint,
+  MOVED_FOLDER,
+  movedFileName,
   numbersOf,
   readIfExists,
   readIfIntact,
@@ -20,6 +22,12 @@ const BY_POSITION = [
   ...['index', 'sums', 'log'],
   ...['sums', 'directories', 'positions', 'log'].map(name => `${SORTED_FOLDER}/${name}`)
 ]
+
+/** The oldest restore point that stays. `manifest` is null if it is unknown. */
+interface Oldest {
+  readonly index: number
+  readonly manifest: Manifest | null
+}
 
 export class Remover {
   readonly #host: TieredHost
@@ -41,21 +49,22 @@ export class Remover {
       return false
     const { folder } = head
     // Restore points are removed first: none may be offered without its log.
-    const oldestIndex = await this.#removePoints(folder, start)
+    const oldest = await this.#removePoints(folder, start)
     let hasMore =
-      oldestIndex === null ||
-      (await this.#removeBefore(`${folder}/state`, oldestIndex)) ||
-      (await this.#removeBefore(`${folder}/catalogs`, oldestIndex))
+      oldest === null ||
+      (await this.#removeBefore(`${folder}/state`, oldest.index)) ||
+      (await this.#removeBefore(`${folder}/catalogs`, oldest.index))
+    if (!hasMore && oldest?.manifest) await this.#removeMoved(folder, oldest.manifest)
     for (const name of BY_POSITION) hasMore ||= await this.#removeBefore(`${folder}/${name}`, start)
     if (!hasMore) this.#cleared = start
     return hasMore
   }
 
   /**
-   * Resolves to the index of the oldest retained point, 0 if there is none, or null if more must be
-   * removed.
+   * Resolves to the oldest retained point, with index 0 if there is none, or to null if more must
+   * be removed.
    */
-  async #removePoints(folder: string, start: number): Promise<number | null> {
+  async #removePoints(folder: string, start: number): Promise<Oldest | null> {
     let removed = 0
     for (const name of await this.#bucket.list(`${folder}/points`, { max: PAGE })) {
       const bytes = await readIfExists(this.#bucket, `${folder}/points/${name}`)
@@ -65,21 +74,40 @@ export class Remover {
       await this.#bucket.remove(`${folder}/points/${name}`)
       removed += 1
     }
-    return removed > 0 ? null : 0
+    return removed > 0 ? null : { index: 0, manifest: null }
   }
 
-  /** Returns the index of the oldest point that stays. The listing may have left it out (R-H10). */
-  async #oldestFrom(folder: string, name: string, start: number): Promise<number> {
+  /** Returns the oldest point that stays. The listing may have left it out (R-H10). */
+  async #oldestFrom(folder: string, name: string, start: number): Promise<Oldest> {
     const [index = 0, timeMs = 0] = numbersOf(name)
     const target = inFolder(this.#bucket, folder)
-    let oldest = index
+    let oldest: Oldest = { index, manifest: null }
     for (let point: BackupPoint | undefined = { index, timeMs }; point !== undefined; ) {
       const manifest: Awaited<ReturnType<typeof readIfIntact>> = await readIfIntact(target, point)
       if (manifest === null || manifest.start.position < start) break
-      oldest = point.index
-      point = (manifest.previous?.index ?? oldest) < oldest ? manifest.previous : undefined
+      oldest = { index: point.index, manifest }
+      const { previous } = manifest
+      point = previous !== undefined && previous.index < oldest.index ? previous : undefined
     }
     return oldest
+  }
+
+  /**
+   * Removes the files of moved messages that retention had deleted at the oldest point. No later
+   * point has them, because a segment is never listed again.
+   */
+  async #removeMoved(folder: string, { moved = [], start }: Manifest): Promise<void> {
+    const needed = new Set(moved.map(({ name }) => name))
+    for (let page: { max: number; after?: string } = { max: PAGE }; ; ) {
+      const names = await this.#bucket.list(`${folder}/${MOVED_FOLDER}`, page)
+      for (const name of names) {
+        const [first = 0, end = Number.POSITIVE_INFINITY] = numbersOf(name)
+        if (end <= start.position && !needed.has(movedFileName({ first, end })))
+          await this.#bucket.remove(`${folder}/${MOVED_FOLDER}/${name}`)
+      }
+      if (names.length < PAGE) return
+      page = { max: PAGE, after: names.at(-1)! }
+    }
   }
 
   /** Removes objects whose names begin with a lower number. Resolves to whether more are left. */

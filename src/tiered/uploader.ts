@@ -19,6 +19,7 @@ import type { Auditor } from './auditor.ts'
 import { type Bucket, BucketError, inFolder, NOT_ENCRYPTED } from './bucket.ts'
 import { attemptAt, LATEST_FOLDER, markerName, partsFolder, sumsName } from './layout.ts'
 import type { EntryRange } from './logParts.ts'
+import { MovedUploads } from './movedUploads.ts'
 import type { Probe } from './probe.ts'
 import { ForeignPartError, removeChunks, uploadSegment } from './uploadSegment.ts'
 import { writePoint } from './writePoint.ts'
@@ -41,6 +42,7 @@ export class Uploader {
   readonly #probe: Probe
   readonly #auditor: Auditor
   readonly #attempts: Attempts
+  readonly #moved: MovedUploads
   /** Whether the catalog of the last point names parts that were replaced since. */
   #isCatalogStale = false
   /** Term in which the current step began. Its records are written in that term or not at all. */
@@ -62,6 +64,7 @@ export class Uploader {
     this.#probe = checks.probe
     this.#auditor = checks.auditor
     this.#attempts = new Attempts(host)
+    this.#moved = new MovedUploads(host)
     this.#bucket = bucket
     this.#settings = settings
     this.#caughtUpMs = this.#nowMs
@@ -260,6 +263,7 @@ export class Uploader {
   async #writePoint(head: TieredHead): Promise<void> {
     const { folder, point: before } = head
     const point = await writePoint(this.#host, inFolder(this.#bucket, folder), head, {
+      moved: this.#moved,
       reusesChunks: before !== this.#auditor.lostPoint,
       nextAttempt: this.#attempts.allocateAttempt,
       storeBefore: async position => {

@@ -1,8 +1,9 @@
 /**
- * Uploads a restore point: the state, the tail of the log, and their catalog and manifest (R-H5).
+ * Uploads a restore point: the moved messages, the state, the tail of the log, and their catalog
+ * and manifest (R-H5).
  */
 import { join } from 'node:path'
-import type { CopiedSegment, Manifest } from '../raft/index.ts'
+import { type CopiedSegment, type Manifest, withMovedFiles } from '../raft/index.ts'
 import type { BackupTarget } from '../store/index.ts'
 import {
   type BackupPoint,
@@ -10,6 +11,7 @@ import {
   damageOf,
   encodeCatalog,
   logPart,
+  movedFileName,
   POINT_STATE,
   publishPoint,
   readCatalog,
@@ -23,16 +25,13 @@ import {
 } from '../store/parts.ts'
 import { attemptAt, PART_BYTES } from './layout.ts'
 import { partsOf } from './logParts.ts'
+import type { MovedUploads, UploadSteps } from './movedUploads.ts'
 
 /** Number of earlier chunks whose size a new point checks. The auditor checks all of them. */
 const CHUNKS_CHECKED = 32
 
-export interface PointSteps {
-  /** Whether the chunks of the last point may be reused. */
-  readonly reusesChunks: boolean
-  nextAttempt(): number
-  /** Uploads and records the sealed segments before a position. */
-  storeBefore(position: number): Promise<void>
+export interface PointSteps extends UploadSteps {
+  readonly moved: MovedUploads
 }
 
 /** Resolves to the point's record once all of its objects are verified. `target` is its folder. */
@@ -44,17 +43,27 @@ export async function writePoint(
 ): Promise<TieredPoint> {
   const { node, storeClock, machine, tables, checkpoints, saveState, platform } = host
   const path = join(host.directory, POINT_STATE)
+  // Files from before the state have all messages that it keeps.
+  const moved = await steps.moved.upload(target, steps)
   try {
     const saved = await saveState(path)
     // The log grows while the state is saved. The point needs everything stored up to its time.
     const at = { index: machine.appliedIndex, timeMs: storeClock.storeMs() }
     const { trim } = tables
+    const listed = [...tables.kept.segments]
     await checkpoints.sync()
     const described = await node().manifestOf(`point-${at.index}`, { ...saved, index: at.index })
-    // The restored group would not know where its log starts.
-    if (described.start.position > trim.position)
+    const uploaded = new Set(moved.map(({ name }) => name))
+    const lacksFile = listed.some(
+      segment => segment.end <= described.start.position && !uploaded.has(movedFileName(segment))
+    )
+    // The restored group would not know where its log starts, or lack the segment's messages.
+    if (described.start.position > trim.position || lacksFile)
       throw new Error('the log was trimmed concurrently')
-    const manifest = { ...described, stateIndex: saved.index }
+    const manifest = withMovedFiles(
+      { ...described, stateIndex: saved.index },
+      { moved: moved.map(({ name, bytes, crc }) => ({ name, bytes, crc })), lacking: [] }
+    )
     await steps.storeBefore(manifest.segments.at(-1)!.firstPosition)
     const previous = (await readLatest(target)) ?? undefined
     const chunks = await uploadChunks(host, target, head, manifest, previous, steps)
@@ -66,8 +75,9 @@ export async function writePoint(
     const log = [...partsIn(), ...chunks]
     const sorted = partsIn('sorted')
     const write = (name: string, bytes: Buffer): Promise<void> => writeVerified(target, name, bytes)
-    await write(catalogName(at), encodeCatalog({ log, sorted, state, verifiedUntil: 0 }))
+    await write(catalogName(at), encodeCatalog({ log, sorted, state, moved, verifiedUntil: 0 }))
     await publishPoint(target, write, at, { ...manifest, earlier, previous })
+    steps.moved.published()
     const { index, endPosition: position, start } = manifest
     return { index, position, start: start.position, timeMs: node().timeMs() }
   } finally {
