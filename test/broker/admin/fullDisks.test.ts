@@ -53,52 +53,69 @@ t.test(
 )
 
 t.test(
-  'each group is named with the time left, and then loses its oldest messages',
+  'a quiet backlog outlives the traffic of another topic, until its groups are released',
   withGroups(SMALL, async (t, c) => {
-    const { store, send, commit, pour, finding } = await onSmallDisk(c)
-    for (const group of ['G', 'H', 'Given']) await commit(group, 'T', 0)
+    const { store, send, bodies, commit, pour, finding } = await onSmallDisk(c)
+    for (const group of ['G', 'H']) await commit(group, 'T', 0)
     await send('T', 'owed')
-    await pour(0.3)
-    t.equal(await finding('backlogAtRisk'), undefined)
-    await pour(0.3)
-    t.match(await finding('backlogAtRisk'), /^T \(G\): about 1 min left, or \d+\.\d KiB; T \(H\): /)
-    t.match(await finding('backlogAtRisk'), 'T (Given)')
-    await c.run('releaseBacklog -g Given -t T')
+    t.equal(await pour(1.2), null)
+    t.ok(store.raft.log.startPosition > 0)
+    for (const name of ['backlogAtRisk', 'backlogFillsDisk', 'deletedUnconsumed'])
+      t.notMatch((await finding(name)) ?? '', /\bT \(/, name)
+    store.configure({ fileReservedMs: RESERVED_MS })
+    await c.run('releaseBacklog -g G -t T')
     await store.cleanExpired()
-    t.notMatch(await finding('backlogAtRisk'), 'Given')
-    t.equal(store.losses.of('disk'), null)
+    t.strictSame(await bodies('T', 'H'), ['owed'])
+    t.equal(await finding('backlogHoldsLog'), 'T (H)')
+    await c.run('releaseBacklog -g H -t T')
+    await store.cleanExpired()
+    t.match(await finding('expiredUnconsumed'), '1 of T (G, H)')
+  })
+)
+
+t.test(
+  'each group that has left is named with the time left, and then loses its oldest messages',
+  withGroups(SMALL, async (t, c) => {
+    const { store, commit, pour, finding } = await onSmallDisk(c)
+    store.configure({ fileReservedMs: 5_000 })
+    for (const group of ['G', 'H']) await commit(group, 'Filler', 0)
     t.equal(await pour(0.6), null)
-    t.match(await finding('deletedUnconsumed'), '1 of T (G, H, Given)')
-    t.equal(await finding('backlogAtRisk'), undefined)
+    t.match(await finding('backlogAtRisk'), /^Filler \(G\): about 1 min left, or \d+\.\d KiB/)
+    t.equal(store.queues.minOffset('Filler', 0), 0)
+    t.equal(await pour(0.6), null)
+    t.match(await finding('expiredUnconsumed'), 'of Filler (G, H)')
   })
 )
 
 t.test(
   'a protected backlog stops sends, also after its time and a restart, until the advice is run',
   withGroups(SMALL, async (t, c) => {
-    const before = await onSmallDisk(c)
+    const before = await onSmallDisk(c, 2 * DISK_SEGMENTS)
     await c.run('updateSubGroup -c C -g G -r 3')
-    await before.commit('G', 'T', 0)
-    await before.send('T', 'owed')
+    await before.commit('G', 'Filler', 0)
     await c.run('protectBacklog -g G')
-    before.store.configure({ fileReservedMs: RESERVED_MS, cleanFileForcibly: true })
+    before.store.configure({ fileReservedMs: RESERVED_MS })
     await before.pour(0.6)
-    t.match(await before.finding('backlogFillsDisk'), /^T \(G\): about 1 min left/)
+    t.match(await before.finding('backlogFillsDisk'), /^Filler \(G\): about 1 min left/)
     t.match(await before.pour(1), { responseCode: ResponseCode.SERVICE_NOT_AVAILABLE })
     await before.broker.stop()
     await c.kill('a')
-    const { broker, bodies, pour } = await onSmallDisk(c)
+    const { broker, send, pour } = await onSmallDisk(c, 2 * DISK_SEGMENTS)
     await c.pause(2_000)
-    t.strictSame(await bodies('T', 'G'), ['owed'])
     const remark = (await pour(1))!.message
-    t.match(remark, /The disk is full: 9\d % used, \d+\.\d KiB free\. The protected group G has/)
+    t.equal(broker.store.queues.minOffset('Filler', 0), 0)
+    t.match(remark, /The disk is full: .* The group G has not consumed Filler/)
+    await t.resolves(send('T', 'm'), 'other topics go on')
     const { diskUsage, tiered, tables, raft } = broker.store
-    const store = { diskUsage, tiered, tables, raft: { ready: false, log: raft.log } }
+    const store = {
+      ...{ tiered, tables, raft: { ready: false, log: raft.log } },
+      diskUsage: { isFull: true, usedPercent: 91, freeBytes: diskUsage.freeBytes }
+    }
     const follower = { store, config: broker.config } as unknown as typeof broker
     t.match(fullDiskText(follower), 'the leader names', 'a follower refers to the leader')
     await c.run(/mqadmin (releaseBacklog \S+ \S+ \S+ \w+)/.exec(remark)![1]!)
     await c.pause(5_000)
-    t.equal(await pour(1), null)
+    t.equal(await pour(0.5), null)
     t.equal(broker.groups.find('G')?.retryMaxTimes, 3, 'the commands keep its other settings')
   })
 )
@@ -138,10 +155,10 @@ t.test(
 t.test(
   'cleanFileForciblyEnable=false rejects sends until it is unset',
   withGroups({ ...SMALL, cleanFileForciblyEnable: 'false' }, async (t, c) => {
-    const { store, pour } = await onSmallDisk(c)
-    t.match((await pour(1))?.message, 'allow it with cleanFileForciblyEnable')
-    t.equal(store.tables.trim.position, 0)
-    await c.run('updateBrokerConfig -c C -k cleanFileForciblyEnable -v true')
+    const { broker, store, pour } = await onSmallDisk(c)
+    t.match((await pour(1))?.message, 'remove the setting cleanFileForciblyEnable=false')
+    t.equal(store.queues.minOffset('Filler', 0), 0)
+    broker.config.update([['cleanFileForciblyEnable', '']])
     await c.pause(5_000)
     t.equal(await pour(0.3), null)
   })
@@ -178,14 +195,15 @@ t.test(
     await c.run('protectBacklog -g G')
     t.strictSame(await protectedTopics(), ['T', 'Filler', '%RETRY%G'])
     await c.run('protectBacklog -g G -e false')
-    t.strictSame(await protectedTopics(), [])
+    t.notOk(store.retention.isProtected('T', 'G'))
+    t.strictSame(await protectedTopics(), ['T', 'Filler', '%RETRY%G'], 'an active group is owed')
     t.match(await c.run('protectBacklog -g Typo', 1), 'there is no consumer group Typo')
     t.match(await c.run('releaseBacklog -g G -t Typo', 1), 'there is no topic Typo')
   })
 )
 
 t.test(
-  'lite topics are protected with their group, and a mere subscription is not',
+  'lite topics are protected with their group, and so is a subscription without an offset',
   withGroups({ ...SMALL, protectUnconsumedMessages: 'true' }, async (t, c) => {
     const { broker, store, send } = await fixtureOf(c)
     await broker.groups.preSubscriber.record(broker.term, 'Early', ['New'])
@@ -198,7 +216,10 @@ t.test(
     const { backlogs } = await store.retention.undeletable()
     t.strictSame(
       backlogs.map(({ topic, group }) => [topic, group]),
-      [['Chats', 'All']]
+      [
+        ['New', 'Early'],
+        ['Chats', 'All']
+      ]
     )
   })
 )

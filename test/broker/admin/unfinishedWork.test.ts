@@ -2,7 +2,7 @@
 /** Retention keeps backlogs, dead letters and abandoned transactions. */
 import t from 'tap'
 import { provisionalCount } from '../../../src/broker/features/sending/transactions/provisional.ts'
-import { GroupActivity } from '../../../src/broker/metadata/groups/index.ts'
+import { GroupActivity, HEARTBEATS_WITHIN_MS } from '../../../src/broker/metadata/groups/index.ts'
 import {
   offsetIdOf,
   PullSysFlag,
@@ -11,37 +11,46 @@ import {
   SystemTopic
 } from '../../../src/protocol/index.ts'
 import { subjectOf } from '../../../src/store/index.ts'
+import { backlogsText } from '../../../src/store/retention/backlogReport.ts'
+import { oldestByReader } from '../../../src/store/retention/debts.ts'
 import { withGroups } from '../features/scaling/metadataExchange/simulatedGroups.ts'
 import { fixtureOf, RESERVED_MS, SMALL } from './retentionFixture.ts'
 
 t.test(
-  'an expired backlog stays until its group has left that topic',
+  'an expired backlog stays until its group has left that topic, and the disk needs the space',
   withGroups(SMALL, async (t, c) => {
-    const { store, send, fill, wait, commit, finding } = await fixtureOf(c)
+    const { store, send, bodies, fill, wait, commit, finding, shrinkDisk } = await fixtureOf(c)
     store.configure({ fileReservedMs: RESERVED_MS })
     await send('T', 'owed')
     await fill()
     await wait(RESERVED_MS + 1_000)
     await commit('G', 'T', 0)
-    t.notOk(await store.cleanExpired())
+    t.ok(await store.cleanExpired())
+    await c.until(() => store.raft.log.startPosition > 0)
+    t.strictSame(await bodies('T', 'G'), ['owed'])
     t.equal(await finding('backlogHoldsLog'), 'T (G)')
     await wait(RESERVED_MS + 1_000)
     await commit('G', 'Filler', 6)
-    t.ok(await store.cleanExpired())
-    t.equal(store.losses.of('expired')?.total, 1)
+    await store.cleanExpired()
+    t.strictSame(await bodies('T', 'G'), ['owed'])
+    await fill()
+    shrinkDisk(0.99)
+    await c.until(() => store.losses.of('expired') !== null)
+    t.match(store.losses.of('expired'), { total: 1, topics: [{ topic: 'T', groups: ['G'] }] })
   })
 )
 
 t.test(
-  'an expired backlog makes room for the files of other programs',
+  'expired messages make room for the files of other programs, but a backlog does not',
   withGroups(SMALL, async (t, c) => {
-    const { store, send, age, wait, commit, shrinkDisk } = await fixtureOf(c)
+    const { store, send, bodies, age, wait, commit, shrinkDisk } = await fixtureOf(c)
     await send('T', 'owed')
     await age()
     await commit('G', 'T', 0)
     shrinkDisk(0.7, 0.21)
     await wait(5_000)
-    t.equal(store.losses.of('expired')?.total, 1)
+    t.ok(store.raft.log.startPosition > 0)
+    t.strictSame(await bodies('T', 'G'), ['owed'])
     t.notOk(store.diskUsage.isFull)
   })
 )
@@ -53,8 +62,9 @@ t.test(
     await send('T', 'm', { TAGS: 'other' })
     await age()
     for (const group of ['TOOLS_CONSUMER', 'G']) await commit(group, 'T', 0)
-    t.notOk(await store.cleanExpired())
+    await store.cleanExpired()
     t.equal(await finding('backlogHoldsLog'), 'T (G)')
+    t.equal(store.losses.of('expired'), null)
     // A lite pull consumer commits only the offsets of received messages.
     const queue = { topic: 'T', queueId: 0 }
     const pulling = request(RequestCode.PULL_MESSAGE, {
@@ -76,7 +86,7 @@ t.test(
 t.test(
   'a group is owed messages before its first commit, and while it is only connected',
   withGroups(SMALL, async (t, c) => {
-    const { broker, store, send, age, commit, request, finding } = await fixtureOf(c)
+    const { broker, store, send, age, commit, request } = await fixtureOf(c)
     await broker.groups.preSubscriber.record(broker.term, 'Early', ['New'])
     await c.run('updateTopic -c C -r 1 -w 1 -t New')
     await c.run('updateTopic -c C -r 1 -w 1 -t Chats -a +message.type=LITE')
@@ -95,7 +105,11 @@ t.test(
       }
       return request(RequestCode.HEART_BEAT, {}, { clientID: 'c', consumerDataSet: [consumer] })
     }
-    const holder = async () => (await store.cleanExpired()) || finding('backlogHoldsLog')
+    /** Resolves to the debts that even a full disk keeps. */
+    const holder = async (): Promise<string | null> => {
+      const debts = (await store.retention.topics()).flatMap(({ debts }) => debts)
+      return backlogsText(oldestByReader(debts.filter(({ hasLeft }) => !hasLeft)))
+    }
     await connect('Stuck', 'FIRST', 'Filler')
     t.equal(await holder(), 'Filler (Stuck)')
     await connect('Assigning', 'LAST')
@@ -135,6 +149,8 @@ t.test(
     await first.review()
     t.ok(after(3_600_000, week).isActive('T', 'Away', true))
     const next = after(week, week)
+    t.ok(next.isActive('T', 'Away', true), 'it may have returned while there was no leader')
+    ahead.logMs += HEARTBEATS_WITHIN_MS
     t.strictSame(
       ['Away', 'Active'].map(group => next.isActive('T', group, true)),
       [false, true]
@@ -143,12 +159,12 @@ t.test(
 )
 
 for (const [key, value, policy] of [
-  ['cleanFileForciblyEnable', '', 'delete'],
+  ['cleanFileForciblyEnable', '', 'keepOwed'],
   ['cleanFileForciblyEnable', 'true', 'delete'],
-  ['cleanFileForciblyEnable', 'false', 'keep'],
-  ['tieredStoreDiskFullPolicy', 'REJECT_SENDS', 'keep'],
-  ['protectUnconsumedMessages', 'true', 'protect'],
-  ['tieredStoreDiskFullPolicy', 'DELETE_CONSUMED', 'protect']
+  ['cleanFileForciblyEnable', 'false', 'keepAll'],
+  ['protectUnconsumedMessages', 'true', 'keepOwed'],
+  // The key no longer exists, but a file that has it must start.
+  ['tieredStoreDiskFullPolicy', 'DELETE_ANY', 'keepOwed']
 ] as const)
   t.test(
     `a full disk with ${key}=${value}`,
@@ -156,20 +172,24 @@ for (const [key, value, policy] of [
       const { store, send, read, request, fill, wait, commit, fail, finding, shrinkDisk } =
         await fixtureOf(c)
       await commit('G', 'T', 0)
-      await fill('T')
-      await fill('T')
+      // A backlog below 1 MiB is never rejected.
+      for (let round = 0; round < 15; round++) await fill('T')
       shrinkDisk(0.91)
       await wait(5_000)
-      t.equal(store.tables.trim.position > 0, policy === 'delete')
+      t.equal(store.queues.minOffset('T', 0) > 0, policy === 'delete')
       if (policy === 'delete') return
-      t.match(await send('T', 'm').catch(error => error), {
-        responseCode: ResponseCode.SERVICE_NOT_AVAILABLE,
-        message: policy === 'keep' ? /cleanFileForciblyEnable/ : /protected group G/
+      // Moving has freed the unused ends of the segments.
+      let rejection: unknown
+      await c.until(async () => {
+        rejection = await send('T', 'x'.repeat(20_000)).catch((error: unknown) => error)
+        return rejection instanceof Error
       })
-      t.equal(
-        await finding('backlogFillsDisk'),
-        policy === 'keep' ? undefined : 'T (G): no time left'
-      )
+      await wait(2_000)
+      t.match(rejection, {
+        responseCode: ResponseCode.SERVICE_NOT_AVAILABLE,
+        message: /group G has not consumed T/
+      })
+      t.match(await finding('backlogFillsDisk'), /^T \(.*\): no time left/)
       t.equal(await finding('backlogAtRisk'), undefined)
       await fail('G', 'T', 0)
       await t.resolves(send('%DLQ%G', 'm'), 'a consumer may send its own dead letter')
@@ -177,10 +197,16 @@ for (const [key, value, policy] of [
       const job = (await read('T'))[1]!
       const step = { messageId: offsetIdOf(job), offset: job.physicalOffset, attemptId: 'attempt1' }
       await request(RequestCode.COMPLETE_MESSAGE, { consumerGroup: 'G', topic: 'T', ...step })
-      await commit('G', 'T', 12)
+      await commit('G', 'T', store.queues.maxOffset('T', 0))
       await wait(5_000)
-      t.equal(store.tables.trim.position > 0, policy === 'protect')
-      t.equal(store.diskUsage.isFull, policy === 'keep')
+      if (policy === 'keepAll') await t.rejects(send('T', 'm'), /cleanFileForciblyEnable/)
+      else {
+        for (let round = 0; round < 5; round++) {
+          await fill('T')
+          await wait(1_000)
+        }
+      }
+      t.equal(store.queues.minOffset('T', 0) > 0, policy === 'keepOwed')
       t.equal(store.losses.of('disk'), null)
     })
   )
