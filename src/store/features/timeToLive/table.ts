@@ -4,6 +4,7 @@
  * all members hide the same messages.
  */
 import { liteTopicOf, RETRY_PREFIX, resolverOf, timeToLiveMs } from '../../../protocol/index.ts'
+import type { KeptMessages } from '../../metadata/moved.ts'
 import type { OffsetsView } from '../../metadata/offsets.ts'
 import type { TopicsView } from '../../metadata/topics.ts'
 import { upgradeExpiredEnd } from '../../migrations/records.ts'
@@ -32,7 +33,11 @@ export interface Own {
   readonly unexpired: Map<string, Start>
 }
 
-export interface Needs extends Own, ValueTables, TopicsView, OffsetsView {}
+export interface Needs extends Own, ValueTables, TopicsView, OffsetsView {
+  readonly kept: KeptMessages
+  /** Log time of the last applied entry, ms. */
+  readonly timeMs: number
+}
 
 export interface View {
   /** Returns whether a message has expired, unless all groups had certainly passed it. */
@@ -98,11 +103,20 @@ function unconsumedUntil(
 }
 
 /** Returns the store time up to which the topic's messages have expired; -1 if none has. */
-async function expiredUntil(log: Log, topic: string, liveMs: number): Promise<number> {
+async function expiredUntil(
+  tables: Needs,
+  log: Log,
+  topic: string,
+  liveMs: number
+): Promise<number> {
   const { lookups } = log
   let untilMs = log.nowMs - liveMs
   // A wrong clock may have stamped the messages, or be running now. Log time follows no step.
-  const young = await log.firstYounger(liveMs)
+  // Moved messages have no entries any more, so only their segments show their age.
+  const old = tables.kept.segments.findLast(
+    ({ lastTimeMs }) => lastTimeMs <= tables.timeMs - liveMs
+  )
+  const young = Math.max(old?.end ?? 0, await log.firstYounger(liveMs))
   if (young === 0) return -1
   for (const id of Number.isFinite(young) ? [...log.queueIds(topic)] : []) {
     const offset = await lookups.offsetByPosition(topic, id, young)
@@ -115,7 +129,7 @@ async function expiredUntil(log: Log, topic: string, liveMs: number): Promise<nu
 /** Hides the topic's messages that are older than `liveMs`. */
 async function expireTopic(tables: Needs, log: Log, topic: string, liveMs: number): Promise<void> {
   const { lookups } = log
-  const untilMs = await expiredUntil(log, topic, liveMs)
+  const untilMs = await expiredUntil(tables, log, topic, liveMs)
   const isExpired = (timeMs: number): boolean => timeMs >= 0 && timeMs <= untilMs
   const queueIds = [...log.queueIds(topic)]
   // Store times never decrease along the log, so the last expired message divides all queues.
