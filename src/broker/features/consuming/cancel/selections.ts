@@ -90,8 +90,8 @@ export async function pageOfDeduplicationKey(
 
 async function sendAfter(store: Store, topic: string, marker: Buffer): Promise<Selection | null> {
   const sent = await sendOfMarker(store, marker).catch((error: unknown) => {
-    // A message that was still pending when its segment was trimmed has a newer marker.
-    if (getPhysicalOffset(marker, 0) < store.runtime().logStartPosition) return null
+    // A message that was still pending when its segment left the disks has a newer marker.
+    if (store.lookups.isRemote(getPhysicalOffset(marker, 0))) return null
     throw error
   })
   if (sent?.topic !== topic) return null
