@@ -1,9 +1,8 @@
 /** A single store with moved payments, for tests of what is derived from the files. */
-import { readdir, rm } from 'node:fs/promises'
+import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { StoredMessage } from '../../../src/protocol/index.ts'
 import type { StoreOptions, WritableStore } from '../../../src/store/index.ts'
-import { MOVED_DIRECTORY } from '../../../src/store/moved/movedFiles.ts'
 import { message, messagesOf, openReal, pull, send } from '../helpers.ts'
 
 export function open(directory: string, more: Partial<StoreOptions> = {}): Promise<WritableStore> {
@@ -40,10 +39,4 @@ export async function readAll(
     all.push(...messagesOf(result))
     offset = result.nextBeginOffset
   }
-}
-
-/** Resolves to the paths of the files of moved messages, in log order. */
-export async function movedPaths(directory: string): Promise<string[]> {
-  const folder = join(directory, MOVED_DIRECTORY)
-  return (await readdir(folder)).sort().map(name => join(folder, name))
 }

@@ -4,8 +4,9 @@ import { join } from 'node:path'
 import t from 'tap'
 import type { WritableStore } from '../../../src/store/index.ts'
 import { message, raftOptions, send } from '../helpers.ts'
-import { movedPaths, open, openFromSnapshot, sendPayments } from './derived.ts'
+import { open, openFromSnapshot, sendPayments } from './derived.ts'
 import { keep, moveAll, unlistEmpty, until } from './helpers.ts'
+import { movedPaths } from './stores.ts'
 
 const ALL = { '*': 0 }
 

@@ -8,8 +8,9 @@ import { createRealPlatform, silentLogger } from '../../../src/platform/index.ts
 import { rebuildStore, type WritableStore } from '../../../src/store/index.ts'
 import { RecordingLogger } from '../../helpers/recordingLogger.ts'
 import { fingerprint, message, pull, send } from '../helpers.ts'
-import { movedPaths, open, openFromSnapshot, readAll, sendPayments } from './derived.ts'
+import { open, openFromSnapshot, readAll, sendPayments } from './derived.ts'
 import { keep, moveAll, until } from './helpers.ts'
+import { movedPaths } from './stores.ts'
 
 const ALL = { '*': 0 }
 
