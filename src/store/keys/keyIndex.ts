@@ -380,8 +380,8 @@ export class KeyIndex implements KeySink {
   }
 
   /**
-   * Replaces runs for moved messages, if any, with one. `fill`: as for `replace`; it resolves to the
-   * files whose keys it has added. Without any, there is no new run.
+   * Replaces runs for moved messages, if any, with one. `fill`: as for `replace`; it resolves to
+   * the files whose keys it has added. Without any, there is no new run.
    */
   putMoved(replaced: readonly RunRecord[], fill: FillKeys<IndexedFile[]>): Promise<void> {
     return this.#replaceRuns(replaced, async written => {

@@ -18,7 +18,7 @@ import { scanSegment } from './movedScan.ts'
 
 /** Number of runs with about as many files that are merged into one. */
 const MERGED_RUNS = 4
-/** A run with this many files, or records, is not merged. The first limits the cost of a rebuild. */
+/** A run with this many files, or records, is not merged, which limits a rebuild's cost. */
 const MERGED_FILES_MAX = 64
 const MERGED_RECORDS_MAX = 4 * 1024 * 1024
 const NO_SEGMENTS: readonly MovedSegment[] = []
@@ -35,7 +35,7 @@ export interface MovedKeysHost {
 export class MovedKeys {
   readonly #host: MovedKeysHost
   readonly #task: RetryingTask
-  /** Held while a new file is indexed. A trim waits for that, but not for the slower `#changing`. */
+  /** Held while a new file is indexed. A trim waits for that, but not for `#changing`. */
   readonly #adding = new Mutex()
   readonly #changing = new Mutex()
   /** The result of `lacking`, and what it depends on. */

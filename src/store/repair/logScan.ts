@@ -15,7 +15,10 @@ export interface ScanRange {
 }
 
 export interface ScanVisitor {
-  /** `message` is refilled for each call. Its properties are not scanned. A moved one has index 0. */
+  /**
+   * `message` is refilled for each call. Its properties are not scanned. `entryIndex` is 0 for a
+   * moved one.
+   */
   message(message: StoredMessageView, entryIndex: number): void
   /** Called after each chunk of the log with its size. Returns whether to continue. */
   chunkDone(bytes: number): Promise<boolean>

@@ -195,6 +195,8 @@ export class Trimmer {
       // On a full disk, only the trim frees the space for the run. It is written afterwards.
       if (!mustTrim()) throw error
     }
+    // A trim of many segments takes long, and their runs should be merged meanwhile.
+    movedKeys.check()
   }
 
   /** Keeps a single broker able to rebuild its state. Tiered storage has restore points instead. */
