@@ -247,7 +247,7 @@ export class BackupCopy {
   }
 }
 
-/** Returns the parts of a file at the positions of its segment, the order in which checks proceed. */
+/** Returns a file's parts at the positions of its segment, because checks proceed by position. */
 function partsByPosition({ name, parts }: StoredFile): StoredPart[] {
   const { first: base } = parseMovedName(name)!
   return parts.map(part => ({ ...part, first: base + part.first, end: base + part.end }))
