@@ -1,5 +1,5 @@
 import { bytesText } from '../../platform/index.ts'
-import { DLQ_PREFIX } from '../../protocol/index.ts'
+import { DLQ_PREFIX, GATEWAY_GROUP } from '../../protocol/index.ts'
 import {
   type Debt,
   LIGHT_QUEUES,
@@ -38,15 +38,16 @@ export function debtText({ kind, topic, group }: Debt): string {
   const release = `give up its oldest messages with mqadmin releaseBacklog -g ${group} -t ${topic}`
   const expire = `let the oldest messages expire with mqadmin setRetention -t ${topic} -r <hours>`
   const orExpire = topic === LIGHT_QUEUES ? '' : `, or ${expire}`
+  const orRelease = `, or give up the oldest messages of all MQTT and JMS subscribers with mqadmin releaseBacklog -g ${GATEWAY_GROUP} -t ${topic}`
   switch (kind) {
     case 'group':
       return `The group ${group} has not consumed ${name}: let it consume, or ${release}`
     case 'broadcaster':
       return `A broadcasting consumer of ${group} has not consumed ${name}: let it consume, stop it, or ${release}`
     case 'session':
-      return `The MQTT session ${group} has not received ${name}: connect its client, with a clean start to give up the messages${orExpire}`
+      return `The MQTT session ${group} has not received ${name}: connect its client, with a clean start to give up the messages${orExpire}${orRelease}`
     case 'subscription':
-      return `The durable subscription ${group} has not consumed ${name}: let it consume, or unsubscribe it${orExpire}`
+      return `The durable subscription ${group} has not consumed ${name}: let it consume, or unsubscribe it${orExpire}${orRelease}`
     case 'inFlight':
       return `The group ${group} has not acknowledged a message of ${name}: let it finish, or ${release}`
     case 'deadLetters':

@@ -1,11 +1,12 @@
 // tier: thorough (a broker for each case)
 /** Who is owed a topic's messages, and who has left it. */
 import t from 'tap'
+import { debtText } from '../../../../../src/broker/core/fullDisk.ts'
 import type { Broker } from '../../../../../src/broker/index.ts'
 import { Admin } from '../../../../../src/client/index.ts'
 import { GroupValues } from '../../../../../src/client/parts.ts'
 import {
-  GATEWAY_GROUP,
+  compareText,
   GatewayTopic,
   HEARTBEATS_SPACE,
   JMS_DURABLE_SPACE,
@@ -30,7 +31,7 @@ async function debtsOf({ store }: Broker, topic = 'T'): Promise<string[]> {
     const offset = await store.lookups.offsetByPosition(topic, 0, position)
     return `${group}@${offset}${hasLeft ? '?' : ''}`
   })
-  return (await Promise.all(texts)).sort()
+  return (await Promise.all(texts)).sort(compareText)
 }
 
 /** Returns a consumer with a connection of its own. */
@@ -85,7 +86,8 @@ t.test(
     await wait(SILENCE_MS)
     await expire()
     t.strictSame(await bodies('T'), ['owed'], 'it has left, but the disk has space')
-    await c.run(`releaseBacklog -g ${GATEWAY_GROUP} -t T`)
+    const [debt] = (await store.retention.topics()).find(({ topic }) => topic === 'T')!.debts
+    await c.run(/releaseBacklog -g \S+ -t \S+/.exec(debtText(debt!))![0])
     t.strictSame(await debtsOf(broker), [])
   })
 )
