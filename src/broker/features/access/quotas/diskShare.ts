@@ -20,6 +20,7 @@ const SEARCH_FROM_FRACTION = 0.25
 /** A search is followed by a pause this many times as long. */
 const PAUSE_FACTOR = 20
 const UNREVIEWED = 'The log has grown too fast to tell what may be deleted: try again'
+const NOT_UPLOADED = 'Segments stay until they are in tiered storage: repair the uploads'
 
 export interface DiskShareHost {
   readonly store: Store
@@ -70,7 +71,8 @@ export class DiskShare {
     const sincePosition = Math.max(startPosition, committedPosition - store.segmentBytes)
     const [oldest] = backlogs
     this.#keptFrom = Math.min(sincePosition, position, oldest?.position ?? position)
-    if (this.#keptFrom === position) this.cause = UNEXPIRED_TEXT + featureLevelText(store)
+    if (store.tables.tiered.isOn) this.cause = NOT_UPLOADED
+    else if (this.#keptFrom === position) this.cause = UNEXPIRED_TEXT + featureLevelText(store)
     else if (this.#keptFrom !== oldest?.position) this.cause = UNREVIEWED
     else this.cause = debtText(oldest) + featureLevelText(store)
     this.#searchAgainMs = beganMs + PAUSE_FACTOR * (clock.monotonicMs() - beganMs)

@@ -2,6 +2,7 @@
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import t, { type Test } from 'tap'
+import { FeatureLevel } from '../../../../../src/store/featureLevel.ts'
 import type { Broker } from '../../../../../src/broker/index.ts'
 import { newGroup } from '../../../../../src/broker/metadata/groups/index.ts'
 import { newTopic } from '../../../../../src/broker/metadata/topics/index.ts'
@@ -414,15 +415,26 @@ async function teamsOnDisk(t: Test, totalBytes: number, more: Settings) {
   return made
 }
 
-t.test("an unprotected backlog does not stop another account's sends", thorough(), async t => {
+/** Lets the test's broker start at feature level 4, where a backlog keeps the log after it. */
+function asUpgraded(t: Test): void {
+  const { initialize } = FeatureLevel.prototype
+  t.capture(FeatureLevel.prototype, 'initialize', function (this: FeatureLevel) {
+    return initialize.call(this, false)
+  })
+}
+
+t.test("a backlog that can be moved does not stop another account's sends", thorough(), async t => {
   const totalBytes = 24 * KB * KB
   const { broker } = await teamsOnDisk(t, totalBytes, {})
   t.equal(broker.quotas.storage!.rejection(broker.quotas.of('shop')!, 9 * totalBytes, false), null)
 })
 
 t.test("an account's own protected backlog does not stop the others", thorough(), async t => {
+  asUpgraded(t)
   const { broker, shop, bank } = await teamsOnDisk(t, 24 * KB * KB, {})
   await shop.put('Orders', 'unread')
+  const consumed = { consumerGroup: 'bank', topic: 'Payments', queueId: 0, commitOffset: 1 }
+  await bank.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, consumed)
   const group = { ...newGroup('shop'), attributes: { 'backlog.protected': 'true' } }
   const offsets = [{ group: 'shop', topic: 'Orders', queueId: 0, offset: 0 }]
   await broker.store.execute({ type: 'putGroup', group })
@@ -436,6 +448,7 @@ t.test("an account's own protected backlog does not stop the others", thorough()
 })
 
 t.test('a flood is rejected before a protected backlog stops all sends', thorough(), async t => {
+  asUpgraded(t)
   const totalBytes = 24 * KB * KB
   const settings = { protectUnconsumedMessages: 'true' }
   const { broker, shop, bank } = await teamsOnDisk(t, totalBytes, settings)
