@@ -2,7 +2,6 @@
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import t, { type Test } from 'tap'
-import { FeatureLevel } from '../../../../../src/store/featureLevel.ts'
 import type { Broker } from '../../../../../src/broker/index.ts'
 import { newGroup } from '../../../../../src/broker/metadata/groups/index.ts'
 import { newTopic } from '../../../../../src/broker/metadata/topics/index.ts'
@@ -14,6 +13,7 @@ import {
   RequestCode,
   ResponseCode
 } from '../../../../../src/protocol/index.ts'
+import { FeatureLevel } from '../../../../../src/store/featureLevel.ts'
 import { thorough } from '../../../../helpers/needs.ts'
 import {
   halt,
