@@ -18,6 +18,7 @@ import {
   SECURITY_NAMES,
   type Security
 } from '../harness/security.ts'
+import { mountSmallDisks } from '../harness/smallDisks.ts'
 import {
   loadArgs,
   makeDirectory,
@@ -70,6 +71,8 @@ export interface Variant {
   /** The memory budget of each server. Default: the machine's memory. */
   readonly memoryMib?: number
   readonly zones?: ZoneDelays | null
+  /** Size of a disk for each broker, which needs root. Default: they share the machine's. */
+  readonly diskMib?: number
 }
 
 /**
@@ -82,6 +85,8 @@ export class LedgerMq implements System {
   readonly security: Security
   readonly #checkout: string
   readonly #memoryMib: number | undefined
+  readonly #diskMib: number | undefined
+  #unmount: (() => void) | null = null
   #root: string
   readonly #position: number
   /** Lines that the brokers' configuration has besides. */
@@ -96,11 +101,12 @@ export class LedgerMq implements System {
     space: Space,
     position: keyof typeof POSITIONS | number = space,
     settings: readonly string[] = [],
-    { security = 'open', checkout, memoryMib, zones = null }: Variant = {}
+    { security = 'open', checkout, memoryMib, diskMib, zones = null }: Variant = {}
   ) {
     this.security = security
     this.#root = this.#checkout = resolve(checkout ?? '.')
     this.#memoryMib = memoryMib
+    this.#diskMib = diskMib
     this.#zones = new Zones(zones)
     this.space = space
     this.#position = typeof position === 'number' ? position : POSITIONS[position]
@@ -128,6 +134,7 @@ export class LedgerMq implements System {
       mqadmin: async () => 0
     }
     await run(this.#session, 'clean', null)
+    if (this.#diskMib !== undefined) this.#unmount = mountSmallDisks(this.stores, this.#diskMib)
     const raftPorts = layout.brokers.flatMap(({ port, ports }) => ports.filter(p => p !== port))
     this.#variables = await this.#zones.start(raftPorts)
     if (this.#memoryMib !== undefined) this.#variables[MEMORY_VARIABLE] = String(this.#memoryMib)
@@ -196,6 +203,8 @@ export class LedgerMq implements System {
   }
 
   async stop(): Promise<void> {
+    if (this.#unmount !== null) await run(this.#session!, 'stop', null).then(this.#unmount)
+    this.#unmount = null
     if (this.#session !== null) await run(this.#session, 'clean', null)
     await this.#zones.stop()
     if (this.#root !== this.#checkout) await rm(this.#root, { recursive: true, force: true })
@@ -204,10 +213,9 @@ export class LedgerMq implements System {
   /** In warm space: the segment in use and the spare are zeros, or messages, to their end. */
   async rest(): Promise<void> {
     if (this.space !== 'warm') return
-    const { stateDirectory } = this.#session!.layout
     const endMs = performance.now() + WARM_TIMEOUT_MS
-    for (const node of ['node00', 'node01', 'node02']) {
-      const data = join(stateDirectory, node, 'raft', 'data')
+    for (const store of this.stores) {
+      const data = join(store, 'raft', 'data')
       while (!(await isWarm(data))) {
         if (performance.now() > endMs) throw new Error(`${data} is not warm in time`)
         await new Promise(resolve => setTimeout(resolve, WARM_POLL_MS))
@@ -247,6 +255,11 @@ export class LedgerMq implements System {
   /** Holds logs and all other data of all three. */
   get directory(): string {
     return this.#session!.layout.stateDirectory
+  }
+
+  /** The brokers' directories, in the order of their names. */
+  get stores(): string[] {
+    return ['node00', 'node01', 'node02'].map(node => join(this.directory, node))
   }
 
   /** Returns the brokers' addresses, in the order of their names. */

@@ -651,6 +651,12 @@ const BENCHMARKS: Suite[] = [
     needs: ['root', ...JAVA],
     steps: [release(25)]
   }),
+  benchmark('retention', 'retention', {
+    checks: 'that disks which turn over lose no backlog, and the cost of moving messages',
+    after: 'src/store/retention, src/store/moved',
+    needs: ['root'],
+    steps: [release(10)]
+  }),
   benchmark('delays', 'delays', {
     checks: 'that none of a million delayed messages is lost, repeated or early',
     after: 'src/broker/schedule',
