@@ -20,11 +20,15 @@ export const ALL_QUEUES = '*'
  */
 export const LIGHT_QUEUES = '%LMQ%'
 
+/** The queue id of `MARKERS_TOPIC` whose start keeps markers without the next message. */
+export const BARE_MARKERS = 1
+
 /**
  * By queue id or `ALL_QUEUES`, the position from which a topic's messages are kept. A queue without
  * an entry keeps none before the log's start. A position beyond that start hides nothing yet.
  *
- * The start of `MARKERS_TOPIC` keeps each marker record, and the message that follows it.
+ * The start of all queues of `MARKERS_TOPIC` keeps each marker record, and the message that follows
+ * it. A marker is also kept with a message of a queue that directly follows it.
  */
 export type KeptStarts = Readonly<Record<string, number>>
 

@@ -1,13 +1,17 @@
 /** Applies the starts of metadata/moved.ts to the messages of one segment. */
-import { type KeptMessages, LIGHT_QUEUES } from '../metadata/moved.ts'
+import { BARE_MARKERS, type KeptMessages, LIGHT_QUEUES } from '../metadata/moved.ts'
 import type { ConsumeQueue } from '../queues/consumeQueue.ts'
 import { QueueTable } from '../queues/queueTable.ts'
 import { queueKey } from '../sorted/directory.ts'
-import { belongsToQueue, MARKERS_TOPIC, type StoredMessageView } from '../storedMessageView.ts'
+import { belongsToQueue, MARKERS_TOPIC, StoredMessageView } from '../storedMessageView.ts'
 import type { Share } from './movedFile.ts'
 
 /** Returns the position before which a topic's messages belong to a deleted one of its name. */
 export type CreatedAt = (topic: string) => number
+
+export interface MessageSink {
+  add(message: StoredMessageView, key: number): void
+}
 
 /** Counts the messages that one start keeps. */
 class Tally {
@@ -27,6 +31,10 @@ class Tally {
   get shares(): Share[] {
     if (this.#bytes === 0) return []
     return [[this.#topic, this.#queueId, this.#first, this.#last, this.#bytes]]
+  }
+
+  addBytes(bytes: number): void {
+    this.#bytes += bytes
   }
 
   covers({ physicalOffset }: StoredMessageView): boolean {
@@ -49,37 +57,62 @@ export class KeptFilter {
   /** Finds names by their bytes. The store's own table may be under repair. */
   readonly #names = new QueueTable()
   readonly #queues = new Map<ConsumeQueue, Tally>()
+  readonly #windows: Tally
   readonly #markers: Tally
   readonly #light: Tally
-  /** End of the last marker that was kept. */
-  #markerEnd = -1
+  /** End of the last marker that lies within a deduplication window. */
+  #windowEnd = -1
+  /** A copy of the last marker that no start keeps, and its `queueKey`. */
+  #spare: { readonly marker: StoredMessageView; readonly key: number } | null = null
 
   /** `kept` must not change meanwhile, or a queue would have a hole. */
   constructor(kept: KeptMessages, createdAt: CreatedAt) {
     this.#kept = kept
     this.#createdAt = createdAt
-    this.#markers = new Tally(MARKERS_TOPIC, 0, kept.startOf(MARKERS_TOPIC, 0))
-    this.#light = new Tally(LIGHT_QUEUES, 0, kept.startOf(LIGHT_QUEUES, 0))
+    const tallyOf = (name: string, id: number): Tally => new Tally(name, id, kept.startOf(name, id))
+    this.#windows = tallyOf(MARKERS_TOPIC, 0)
+    this.#markers = tallyOf(MARKERS_TOPIC, BARE_MARKERS)
+    this.#light = tallyOf(LIGHT_QUEUES, 0)
   }
 
   /** Describes the messages that were selected so far. */
   get shares(): Share[] {
-    return [...this.#queues.values(), this.#markers, this.#light].flatMap(({ shares }) => shares)
+    const tallies = [...this.#queues.values(), this.#windows, this.#markers, this.#light]
+    return tallies.flatMap(({ shares }) => shares)
   }
 
-  /** Returns the `queueKey` of a message that is kept, otherwise -1. Call it in log order. */
-  select(message: StoredMessageView): number {
-    const { bytes, topicStart, topicEnd, queueId, physicalOffset } = message
+  /** Passes a message to the sink if it is kept, with its `queueKey`. Call it in log order. */
+  select(message: StoredMessageView, sink: MessageSink): void {
+    const { bytes, topicStart, topicEnd, queueId } = message
     const queue = this.#names.obtainByBytes(bytes, topicStart, topicEnd, queueId)
-    const isMarker = queue.topic === MARKERS_TOPIC
+    const key = queueKey(queue.keySeed, queueId)
+    if (queue.topic === MARKERS_TOPIC) this.#selectMarker(message, key, sink)
+    else if (this.#isKept(message, queue, sink)) sink.add(message, key)
+  }
+
+  /** Also passes the preceding marker to the sink, if the message keeps it. */
+  #isKept(message: StoredMessageView, queue: ConsumeQueue, sink: MessageSink): boolean {
+    const { physicalOffset } = message
     // A deduplication key leads from its marker to the next message, which a duplicate's send gets.
-    let isKept = (isMarker || physicalOffset === this.#markerEnd) && this.#markers.take(message)
-    if (isMarker && isKept) this.#markerEnd = physicalOffset + message.size
-    if (belongsToQueue(message.sysFlag)) {
-      if (this.#tallyOf(queue).take(message)) isKept = true
-      if (this.#isInLightQueue(message)) isKept = this.#light.take(message)
+    let isKept = physicalOffset === this.#windowEnd && this.#windows.take(message)
+    if (!belongsToQueue(message.sysFlag)) return isKept
+    if (this.#isInLightQueue(message)) isKept = this.#light.take(message)
+    const tally = this.#tallyOf(queue)
+    if (!tally.take(message)) return isKept
+    const spare = this.#spare
+    // A unique key must find its job for as long as that waits.
+    if (spare !== null && spare.marker.physicalOffset + spare.marker.size === physicalOffset) {
+      tally.addBytes(spare.marker.size)
+      sink.add(spare.marker, spare.key)
     }
-    return isKept ? queueKey(queue.keySeed, queueId) : -1
+    return true
+  }
+
+  #selectMarker(marker: StoredMessageView, key: number, sink: MessageSink): void {
+    const isInWindow = this.#windows.take(marker)
+    if (isInWindow) this.#windowEnd = marker.physicalOffset + marker.size
+    if (this.#markers.take(marker) || isInWindow) sink.add(marker, key)
+    else this.#spare = { marker: copyOf(marker), key }
   }
 
   #isInLightQueue(message: StoredMessageView): boolean {
@@ -118,4 +151,10 @@ export function keptBytesOf(
 function startOf(kept: KeptMessages, createdAt: CreatedAt, topic: string, queueId: number): number {
   const isTopic = topic !== MARKERS_TOPIC && topic !== LIGHT_QUEUES
   return Math.max(kept.startOf(topic, queueId), isTopic ? createdAt(topic) : 0)
+}
+
+function copyOf({ bytes, at, size }: StoredMessageView): StoredMessageView {
+  const copy = new StoredMessageView()
+  copy.read(Buffer.from(bytes.subarray(at, at + size)), 0, size)
+  return copy
 }

@@ -178,7 +178,7 @@ export class Mover implements MovedUsage {
       const total = windows.reduce((sum, [, blocksAt, rowsAt]) => sum + rowsAt - blocksAt, 0)
       const keptBytes = keptBytesOf(shares, kept, this.#createdAt)
       const keptFor = (name: string): [string, number] => {
-        const own = shares.filter(([topic]) => topic === name)
+        const own = shares.filter(([topic, queueId]) => topic === name && queueId === 0)
         return [name, keptBytesOf(own, kept, this.#createdAt)]
       }
       const shared = Object.fromEntries([MARKERS_TOPIC, LIGHT_QUEUES].map(keptFor))
@@ -199,10 +199,7 @@ export class Mover implements MovedUsage {
       const writer = new MovedWriter(clock, target, bufferLimit(memory, 'movedWindow'))
       this.#writer = writer
       await scan({
-        message(message) {
-          const key = filter.select(message)
-          if (key >= 0) writer.add(message, key)
-        },
+        message: message => filter.select(message, writer),
         pause: async () => {
           this.#throwIfStopped()
           await writer.drain()

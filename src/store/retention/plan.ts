@@ -4,13 +4,7 @@
  */
 import { type Clock, endOfTick, partitionPointIn } from '../../platform/index.ts'
 import { liteTopicOf } from '../../protocol/index.ts'
-import {
-  ALL_QUEUES,
-  type KeptStarts,
-  LIGHT_QUEUES,
-  type MovedSegment,
-  rangeAt
-} from '../metadata/moved.ts'
+import { type KeptStarts, LIGHT_QUEUES, type MovedSegment, rangeAt } from '../metadata/moved.ts'
 import { keptFrom, type Sacrifice } from './decision.ts'
 import { isTopic, type QueueFacts, type Survey } from './survey.ts'
 import { QUEUES_PER_TICK, type RangeOf, type TrimRange } from './unconsumed.ts'
@@ -91,17 +85,14 @@ export class Plan {
     const ranges = new Map<string, TrimRange>()
     let movedFrom = Number.POSITIVE_INFINITY
     await this.#sum(async facts => {
-      const { topic, queue, start } = facts
+      const { topic, key, start } = facts
       const from = this.#from(facts, cut)
       const to = Math.min(from, trimTo)
       const range = { from: start, early: Math.min(to, Math.max(start, expiredEnd)), to }
-      if (to > start) ranges.set(`${topic} ${queue?.queueId}`, range).set(topic, range)
+      if (to > start) ranges.set(`${topic} ${key}`, range).set(topic, range)
       const first = from < trimTo ? await survey.firstFrom(facts, from) : trimTo
       if (first >= trimTo) return 0
-      starts.set(
-        topic,
-        Object.assign(starts.get(topic) ?? {}, { [queue?.queueId ?? ALL_QUEUES]: first })
-      )
+      starts.set(topic, Object.assign(starts.get(topic) ?? {}, { [key]: first }))
       if (movedFrom > logStart && trimTo > logStart)
         movedFrom = Math.min(movedFrom, await survey.firstFrom(facts, Math.max(first, logStart)))
       return 0

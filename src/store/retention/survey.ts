@@ -7,7 +7,7 @@ import {
   resolverOf,
   timeToLiveMs
 } from '../../protocol/index.ts'
-import { LIGHT_QUEUES, rangeAt } from '../metadata/moved.ts'
+import { ALL_QUEUES, BARE_MARKERS, LIGHT_QUEUES, rangeAt } from '../metadata/moved.ts'
 import type { QueueSizes } from '../queues/queueSizes.ts'
 import type { ReadableQueue } from '../read/readableQueues.ts'
 import { MARKERS_TOPIC } from '../storedMessageView.ts'
@@ -39,6 +39,8 @@ export interface SurveyQuery {
 
 export interface QueueFacts extends QueueMarks {
   readonly topic: string
+  /** Its key in `KeptStarts`. */
+  readonly key: string
   /** By unit numbers. null for `MARKERS_TOPIC` and `LIGHT_QUEUES`, which are in no such queue. */
   readonly queue: ReadableQueue | null
 }
@@ -163,10 +165,7 @@ export class Survey {
 
   #queuesOf(topic: string, debts: readonly Debt[]): QueueFacts[] {
     const { readable, tables } = this.#host
-    const unexpired =
-      topic === MARKERS_TOPIC
-        ? NONE
-        : Math.max(this.#query.expiredEnd, tables.visibility(topic).start)
+    const unexpired = Math.max(this.#query.expiredEnd, tables.visibility(topic).start)
     const byQueue = groupBy(debts, ({ queueId }) => queueId)
     const factsOf = (queueId: number, queue: ReadableQueue | null): QueueFacts => {
       const own = [...(byQueue.get(queueId) ?? []), ...(byQueue.get(null) ?? [])]
@@ -175,9 +174,19 @@ export class Survey {
       const start = tables.firstKept(topic, queueId)
       // This member cannot tell yet which messages the queue has before the log.
       const owed = queue !== null && isUnbuilt(queue) ? start : oldest(false)
-      return { topic, queue, ...marksOf(start, unexpired, oldest(true), owed) }
+      const key = queue === null ? ALL_QUEUES : String(queueId)
+      return { topic, key, queue, ...marksOf(start, unexpired, oldest(true), owed) }
     }
-    if (!isTopic(topic)) return [factsOf(0, null)]
+    if (topic === LIGHT_QUEUES) return [factsOf(0, null)]
+    if (topic === MARKERS_TOPIC) {
+      // The messages after the markers may have expired long before the broker's retention.
+      const windows = factsOf(0, null)
+      const bare = marksOf(tables.firstKept(topic, BARE_MARKERS), unexpired, NONE, NONE)
+      return [
+        { ...windows, expiredEnd: windows.idleEnd },
+        { ...windows, ...bare, key: String(BARE_MARKERS) }
+      ]
+    }
     return readable.queueIds(topic).flatMap(queueId => {
       const queue = readable.findUnits(topic, queueId)
       return queue === undefined ? [] : factsOf(queueId, queue)
@@ -201,9 +210,9 @@ export class Survey {
   async #measure(topic: string, queues: readonly QueueFacts[]) {
     const bytes = { expired: 0, idle: 0, departed: 0, owed: 0 }
     for (const facts of queues) {
-      const { start, expiredEnd, idleEnd, owedFrom, queue } = facts
+      const { start, expiredEnd, idleEnd, owedFrom, key } = facts
       // Only the files tell the size of such messages, so those in the log do not count yet.
-      if (queue === null) {
+      if (key === ALL_QUEUES) {
         const isOwed = owedFrom < this.#host.tables.trim.position
         bytes[isOwed ? 'owed' : 'idle'] = this.#host.moved.sharedBytes(topic)
       }

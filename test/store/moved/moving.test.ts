@@ -105,6 +105,23 @@ t.test('a kept marker keeps the message after it', async t => {
   t.equal(await store.lookups.messageAt(after!.physicalOffset), null)
 })
 
+t.test('a kept message keeps the marker before it, and bare markers keep nothing else', async t => {
+  const store = await open(t.testdir())
+  t.teardown(() => store.stop())
+  const marker = { ...message(MARKERS_TOPIC, 0, '-'), sysFlag: PREPARED }
+  const positions: number[] = []
+  for (const topic of ['Payments', 'Clicks', 'Clicks']) {
+    const waiter = new Waiter()
+    store.appendAtomic([marker, message(topic, 3, 'job')], [], waiter)
+    await waiter.ended
+    positions.push(...waiter.physicalOffsets)
+  }
+  await fill(store)
+  await moveAll(store, { Payments: { 3: positions[1]! }, [MARKERS_TOPIC]: { 1: positions[4]! } })
+  const found = await Promise.all(positions.map(at => store.lookups.messageAt(at)))
+  t.strictSame(found.map(Boolean), [true, true, false, false, true, false])
+})
+
 t.test('a consumer never skips the messages of a damaged or missing file', async t => {
   const directory = t.testdir()
   const logger = new RecordingLogger()
