@@ -59,7 +59,9 @@ export { copyNewLog, type DatedProposal, writeNewLog } from './node/newLog.ts'
 export { openRaft } from './node/open.ts'
 export type {
   ChangeResult,
+  Chunk,
   ConnectingPeer,
+  FetchedChunk,
   FollowerProgress,
   GroupAdmin,
   LogReader,

@@ -108,10 +108,10 @@ export interface MovedFileSource {
   /** Describes the files that end at or before a position. Rejects with the disk's error. */
   list(position: number): Promise<MovedListing>
   /**
-   * Resolves to at least one byte of the part, and to the size of its file. Resolves to null if
-   * the file is missing, damaged, or not the requested one.
+   * Resolves to at least one byte of the part; to null if the file is missing, damaged, or not the
+   * requested one.
    */
-  read(part: MovedPart): Promise<{ readonly bytes: Buffer; readonly fileBytes: number } | null>
+  read(part: MovedPart): Promise<Chunk | null>
   /** Reads a whole file, so that its damage becomes known. */
   verify(name: string): Promise<void>
   /** Resolves once no file will be created or replaced any more, until the node is reopened. */
@@ -127,6 +127,15 @@ export interface MovedPart {
   /** Whether a file that is known to be damaged is read too. Default false. */
   readonly mayBeDamaged?: boolean
 }
+
+export interface Chunk {
+  readonly bytes: Buffer
+  /** Size of the whole file if it has moved messages; otherwise 0. */
+  readonly fileBytes: number
+}
+
+/** `gone`: the peer does not have these bytes. */
+export type FetchedChunk = Chunk | 'gone' | 'noReply'
 
 export interface SavedState {
   /** Last entry in the state. */
@@ -409,6 +418,11 @@ export interface RaftNode extends GroupAdmin {
    * null if the snapshot is no longer kept. Rejects if too many reads wait.
    */
   readForBackup(range: FileRange): Promise<Buffer | null>
+  /**
+   * Reads up to 1 MiB of a peer's file of moved messages (R-S6), at the rate of its snapshots.
+   * Gives up after about 10 s, or when this node stops. Absent if the node has no peers.
+   */
+  fetchMoved?(peerId: string, part: Omit<MovedPart, 'crc'>): Promise<FetchedChunk>
   /**
    * Describes the log up to a state that the caller has saved and copies itself. Does not block
    * trimming, and lists no files of moved messages. Rejects with an explanation if the log cannot

@@ -53,7 +53,7 @@ const DELAY_LEVEL_SECONDS = [
 /** What the ranks of `OpenedStore.rank` stand for. */
 const RANK_REASONS: RankReasons = {
   unfit: 'no name server lists this node, so clients cannot find it',
-  limited: 'this node is still indexing older messages',
+  limited: 'this node is still indexing or repairing older messages',
   refusal: id => `clients would not find ${id}, which no name server lists: see its namesrvAddr`
 }
 

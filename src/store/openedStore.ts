@@ -35,6 +35,7 @@ import { Reader } from './read/reader.ts'
 import type { StoreReaderHost } from './read/readerHost.ts'
 import { WholeLog } from './read/wholeLog.ts'
 import { DerivedRepair } from './repair/derivedRepair.ts'
+import { MovedRepair } from './repair/movedRepair.ts'
 import { Scrubber } from './repair/scrubber.ts'
 import { StateIntegrity } from './repair/stateIntegrity.ts'
 import { dropIfHidden, Losses } from './retention/losses.ts'
@@ -82,6 +83,7 @@ export class OpenedStore implements StateMachine {
   readonly #trimmer: Trimmer
   readonly #mover: Mover
   readonly #movedReader: MovedReader
+  readonly #movedRepair: MovedRepair
   readonly #movedKeys: MovedKeys
   readonly #pages: PageIndex
   readonly #wholeLog: WholeLog
@@ -166,7 +168,8 @@ export class OpenedStore implements StateMachine {
     const pageReader = new PageReader(pages, log, blocks)
     const moved = new MovedReader({ ...parts, memory })
     this.#movedReader = moved
-    const whole = new WholeLog({ tables, pageReader, moved, unindexed, log, bucket })
+    const movedRepair = (): MovedRepair => this.#movedRepair
+    const whole = new WholeLog({ tables, pageReader, moved, movedRepair, unindexed, log, bucket })
     this.#wholeLog = whole
     this.#movedKeys = new MovedKeys({ ...parts, clock, log })
     const shared = {
@@ -235,6 +238,7 @@ export class OpenedStore implements StateMachine {
     const mover = new Mover({ ...shared, rewriteFraction })
     this.#mover = mover
     this.#trimmer = new Trimmer({ ...shared, lookups, checkpoints, mover, mustTrim, saveState })
+    this.#movedRepair = new MovedRepair({ ...shared, repaired: () => this.#trimmer.check() })
     this.losses = new Losses({ ...shared, timeMs: () => this.node.timeMs() })
     this.featureLevel = new FeatureLevel({ ...shared, status: () => this.node.status() })
     this.#tiered =
@@ -250,7 +254,14 @@ export class OpenedStore implements StateMachine {
         saveState: path => this.saveState(path, false, true)
       }) ?? null
     this.#backfill = new Backfill({ ...shared, lookups, checkpoints, unindexed }, this.#tiered)
-    this.writeOffs = new WriteOffs({ ...shared, lookups, checkpoints, tiered: this.#tiered })
+    this.writeOffs = new WriteOffs({
+      ...shared,
+      lookups,
+      checkpoints,
+      mover,
+      movedRepair: this.#movedRepair,
+      tiered: this.#tiered
+    })
     this.retention = new Retention(
       {
         ...shared,
@@ -312,6 +323,7 @@ export class OpenedStore implements StateMachine {
     await this.node.start()
     this.#checkpoints.start()
     this.#repair.start()
+    this.#movedRepair.start()
     this.#scrubber.start()
     this.integrity.start()
     this.#tiered?.start()
@@ -350,7 +362,8 @@ export class OpenedStore implements StateMachine {
   }
 
   rank(): Rank {
-    return this.listing + (this.isIndexing ? Rank.limited : 0)
+    const isLimited = this.isIndexing || this.#movedRepair.isLasting
+    return this.listing + (isLimited ? Rank.limited : 0)
   }
 
   /** See `Store.isIndexing`. */
@@ -446,6 +459,7 @@ export class OpenedStore implements StateMachine {
     for (const untrack of this.#untrack) untrack()
     const integrityStopped = this.integrity.stop()
     this.writeOffs.stop()
+    const movedRepairStopped = this.#movedRepair.stop()
     const retentionStopped = this.retention.stop()
     const indexingStopped = Promise.all([this.#backfill.stop(), this.#movedKeys.stop()])
     const tieredStopped = this.#tiered?.stop()
@@ -464,6 +478,7 @@ export class OpenedStore implements StateMachine {
     await this.#pages.stopBackfill()
     await this.sizes.stop()
     await this.node.stop(options)
+    await movedRepairStopped
     this.appender.close()
     try {
       const durable =

@@ -10,7 +10,7 @@ import type { Command } from './tables/commands.ts'
 
 export interface TieredHost
   extends Omit<StoreContext, 'state' | 'tables'>,
-    Omit<WholeLogHost, 'bucket' | 'moved' | 'unindexed'> {
+    Omit<WholeLogHost, 'bucket' | 'moved' | 'movedRepair' | 'unindexed'> {
   readonly checkpoints: Checkpoints
   readonly featureLevel: FeatureLevel
   /**

@@ -259,7 +259,7 @@ export const raftTransferLeader = command({
 
 export const raftWriteOff = command({
   name: 'raftWriteOff',
-  description: 'Give up damaged or deleted entries that no member has, and list their messages',
+  description: 'Give up entries and moved messages that no member can read, and list the losses',
   example: '-c RaftCluster -d',
   options: { ...TARGET, dryRun: flag('d', 'only list what would be written off') },
   async *run(context, options) {

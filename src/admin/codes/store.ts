@@ -131,7 +131,8 @@ export const storeCodes: LogCodes = {
   },
   LMQ2072: {
     level: 'warn',
-    summary: '`mqadmin raftWriteOff` gave up entries that no member had.',
+    summary:
+      '`mqadmin raftWriteOff` gave up entries, or parts of a file of moved messages, that no member had.',
     remedy: 'Take a new backup. Replace the disk unless files were deleted by mistake.'
   },
   LMQ2024: {
@@ -311,7 +312,13 @@ export const storeCodes: LogCodes = {
   LMQ2085: {
     level: 'error',
     summary: 'A file of moved messages is damaged, so this member cannot read some of them.',
-    remedy: 'Check the disk. Another member, or a backup, has the same messages.'
+    remedy:
+      "Check the disk. The member fetches another member's file. If `mqadmin check` reports `entriesLost`, none has an intact one: run `mqadmin raftWriteOff`."
+  },
+  LMQ2088: {
+    level: 'warn',
+    summary: 'A missing or damaged file of moved messages could not be replaced.',
+    remedy: 'It is retried. Read `reason`: the repair needs free space for one file.'
   },
   LMQ2090: {
     level: 'error',

@@ -14,8 +14,10 @@ import {
 } from '../log/index.ts'
 import {
   type ChangeResult,
+  type FetchedChunk,
   type LogReader,
   type MembershipChange,
+  type MovedPart,
   NotLeaderError,
   type RaftNode,
   type RaftOptions,
@@ -338,6 +340,10 @@ export class Node implements RaftNode {
 
   readForBackup(range: FileRange): Promise<Buffer | null> {
     return this.#driver.snapshots.sender.readForBackup(range)
+  }
+
+  fetchMoved(peerId: string, part: Omit<MovedPart, 'crc'>): Promise<FetchedChunk> {
+    return this.#driver.snapshots.fetcher.fetch(peerId, part)
   }
 
   manifestOf(snapshotId: string, state: SavedState): Promise<Manifest> {

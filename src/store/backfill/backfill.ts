@@ -13,6 +13,7 @@ import type { StoreContext } from '../context.ts'
 import type { KeyValueChange } from '../database/keyValueStore.ts'
 import { encodeNumber } from '../database/tablesCodec.ts'
 import type { KeySink } from '../keys/keySink.ts'
+import { salvagedAfter } from '../metadata/salvaged.ts'
 import type { ConsumeQueue } from '../queues/consumeQueue.ts'
 import type { Lookups } from '../read/lookups.ts'
 import type { WholeLogHost } from '../read/wholeLog.ts'
@@ -116,7 +117,8 @@ export class Backfill {
     if (units.end < unit) {
       const lost = writtenOffBefore(tables, physicalOffset)
       const isLost = lost !== undefined && lost.to > units.lastPosition
-      while (isLost && units.end < unit) units.add(lost.from, 0, 0)
+      const gap = isLost ? lost.from : salvagedAfter(tables, units.lastPosition)
+      while (gap >= 0 && gap < physicalOffset && units.end < unit) units.add(gap, 0, 0)
     }
     if (units.end !== unit) {
       assertMayLack(range, queue, units.end)
@@ -187,6 +189,7 @@ export class Backfill {
     const from = range.isStored ? range.end : (kept.segments.at(-1)?.end ?? range.end)
     const starts = [
       tiered.isOn ? tiered.gapFrom(from) : -1,
+      salvagedAfter(tables, lastPosition),
       writtenOff(tables).ranges.find(lost => lost.from > lastPosition)?.from ?? -1
     ].filter(start => start >= 0 && start <= (next?.physicalOffset ?? start))
     return starts.length === 0 ? -1 : Math.min(...starts)

@@ -37,6 +37,8 @@ export interface ScrubRecord {
   phase: 'waiting' | 'log' | 'queues' | 'keys'
   /** Next entry to verify. */
   nextIndex: number
+  /** The files of moved messages before this position are verified. Default 0. */
+  nextMoved?: number
   roundStartedMs: number
   lastRoundMs: number
   bytes: number

@@ -1,6 +1,6 @@
 /** The files of moved messages on this member's disk. */
 import { dirname, join } from 'node:path'
-import { type Disk, type DiskFile, type Logger, Mutex } from '../../platform/index.ts'
+import { type Disk, type DiskFile, KeyedMutex, type Logger, Mutex } from '../../platform/index.ts'
 import { MOVED_NAME } from '../../raft/index.ts'
 import { firstEndingAfter, rangeAt, type SegmentRange } from '../metadata/moved.ts'
 import { FileCache } from '../queues/fileCache.ts'
@@ -34,6 +34,8 @@ export class MovedFiles {
   readonly #handles: FileCache
   /** Held while a name refers to another file than `#files` says. */
   readonly #renaming = new Mutex()
+  /** By first position. A repair and a rewrite would share their unfinished file. */
+  readonly #writing = new KeyedMutex<number>()
   readonly #files: MovedFile[] = []
   readonly #damaged = new WeakSet<MovedFile>()
   #isFrozen = false
@@ -60,8 +62,9 @@ export class MovedFiles {
     }
   }
 
-  close(): Promise<void> {
-    return this.#handles.closeAll()
+  async close(): Promise<void> {
+    await this.freeze()
+    await this.#handles.closeAll()
   }
 
   /** Makes all writes reject that have not replaced their file yet. */
@@ -108,6 +111,17 @@ export class MovedFiles {
     throw new MovedDamagedError(file, 'has a damaged length')
   }
 
+  /** Reports the files as damaged that were deleted or truncated, which an open handle may hide. */
+  checkPresence(): Promise<void> {
+    return this.#renaming.run(async () => {
+      const listed = await this.#disk.list(this.#directory)
+      const sizes = new Map(listed.map(({ name, bytes }) => [name, bytes]))
+      for (const file of this.#files)
+        if (sizes.get(movedFileName(file)) !== file.bytes)
+          this.#reportDamage(file, new MovedDamagedError(file, 'is missing or has another size'))
+    })
+  }
+
   /** Reads a whole file, and resolves to whether it is intact. Damage is reported as by `use`. */
   async verify(segment: SegmentRange, pause?: MovedVisitor['pause']): Promise<boolean> {
     return (await this.use(segment, file => file.verify(pause)).catch(ifMovedDamaged)) !== null
@@ -115,9 +129,13 @@ export class MovedFiles {
 
   /**
    * Creates or replaces the file of a segment, durably. `fill` writes its bytes; if that rejects,
-   * the old file stays. Only one call for a segment may run at a time.
+   * the old file stays. Calls for one segment run one after another.
    */
-  async write(segment: SegmentRange, fill: (file: DiskFile) => Promise<void>): Promise<MovedFile> {
+  write(segment: SegmentRange, fill: (file: DiskFile) => Promise<void>): Promise<MovedFile> {
+    return this.#writing.run(segment.first, () => this.#write(segment, fill))
+  }
+
+  async #write(segment: SegmentRange, fill: (file: DiskFile) => Promise<void>): Promise<MovedFile> {
     const disk = this.#disk
     const path = this.#pathOf(segment)
     const unfinished = path + UNFINISHED

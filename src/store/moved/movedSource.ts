@@ -1,5 +1,11 @@
 /** Lets the Raft node send this member's files of moved messages to others (R-S5). */
-import type { CopiedFile, MovedFileSource, MovedListing, MovedPart } from '../../raft/index.ts'
+import type {
+  Chunk,
+  CopiedFile,
+  MovedFileSource,
+  MovedListing,
+  MovedPart
+} from '../../raft/index.ts'
 import type { KeptMessages } from '../metadata/moved.ts'
 import { type MovedFile, movedFileName, parseMovedName } from './movedFile.ts'
 import { ifMovedDamaged, type MovedFiles } from './movedFiles.ts'
@@ -45,7 +51,7 @@ export class MovedSource implements MovedFileSource {
     return crc
   }
 
-  async read(part: MovedPart): Promise<{ bytes: Buffer; fileBytes: number } | null> {
+  async read(part: MovedPart): Promise<Chunk | null> {
     const { movedFiles } = this.#host
     const file = this.#find(part.name)
     if (file === undefined || part.offset >= file.bytes) return null

@@ -6,6 +6,7 @@
 
 import type { MemoryPool } from '../../platform/index.ts'
 import { getQueueOffset, getStoreTimestamp } from '../../protocol/index.ts'
+import { MovedDamagedError } from '../moved/movedFile.ts'
 import type { LogRanges } from '../pages/pageReader.ts'
 import type { Arrival } from '../queues/arrival.ts'
 import {
@@ -481,6 +482,10 @@ export class Reader {
       chunks = await whole.read(selection, request)
     } catch (error) {
       const position = selection.positions[0]!
+      // A file of moved messages may have only some messages of a run, which is read as a whole.
+      const isRun = selection.counts[0]! > 1 && selection.lengths[0]! > 0
+      if (isRun && whole.isMoved(position) && !(error instanceof MovedDamagedError))
+        return await this.#pull({ ...request, maxMessages: 1 })
       const kept = whole.readableFrom(position)
       if (kept === position) throw error
       // Skip only trimmed messages: the rest of the selection may still exist.

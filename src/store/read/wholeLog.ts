@@ -11,7 +11,7 @@ import type { LogRanges, PageReader } from '../pages/pageReader.ts'
 import type { StoreTables } from '../tables/tables.ts'
 import { writtenOff, writtenOffAt } from '../values/writtenOff.ts'
 import { limited } from './bucketWait.ts'
-import type { PullRequest } from './pull.ts'
+import { type PullRequest, REPAIR_TIMEOUT_MS } from './pull.ts'
 
 /** The log as pulls need it. */
 export type MessageLog = Pick<LogReader, 'committedPosition' | 'peek'>
@@ -48,6 +48,8 @@ export interface WholeLogHost {
    */
   readonly unindexed: { before: number }
   log(): LogReader
+  /** See `MovedRepair`. */
+  movedRepair(): Pick<LogReader, 'awaitingRepair'> & { readonly hasFailed: boolean }
   /** Returns null if this member has no bucket. */
   bucket(): BucketReader | null
 }
@@ -194,6 +196,7 @@ export class WholeLog implements MessageLog {
     { holdsChunks: hold, repairTimeoutMs = 0, bucketWait }: ReadOptions,
     isFirst: boolean
   ): Promise<Buffer> {
+    const { moved, movedRepair } = this.#host
     const log = this.#host.log()
     const timeoutMs = isFirst ? repairTimeoutMs : 0
     return this.fromEitherTier(
@@ -201,7 +204,7 @@ export class WholeLog implements MessageLog {
       () => log.awaitingRepair(() => log.read(position, length, hold), timeoutMs),
       () =>
         this.isMoved(position)
-          ? this.#host.moved.read(position, length, true)
+          ? movedRepair().awaitingRepair(() => moved.read(position, length, true), timeoutMs)
           : limited(this.#bucket.read(position, length, 'consume', hold), bucketWait)
     )
   }
@@ -226,9 +229,11 @@ export class WholeLog implements MessageLog {
     return await this.#bucket.read(position, length, 'lookUp')
   }
 
-  /** See `MovedReader.message`. */
+  /** See `MovedReader.message`. It waits for a repair, unless none is to be expected. */
   movedMessage(position: number): Promise<Buffer | null> {
-    return this.#host.moved.message(position)
+    const repair = this.#host.movedRepair()
+    const timeoutMs = repair.hasFailed ? 0 : REPAIR_TIMEOUT_MS
+    return repair.awaitingRepair(() => this.#host.moved.message(position), timeoutMs)
   }
 
   /** See `MovedReader.scan`. */

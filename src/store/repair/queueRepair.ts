@@ -7,6 +7,7 @@
 import { putInt32, putInt64 } from '../../protocol/index.ts'
 import type { Checkpoints } from '../checkpoint/checkpoint.ts'
 import type { StoreContext } from '../context.ts'
+import { salvagedAfter } from '../metadata/salvaged.ts'
 import { type ConsumeQueue, UNIT_BYTES, UnitSpan, unitPosition } from '../queues/consumeQueue.ts'
 import { checkedCrc } from '../queues/queueChecks.ts'
 import { belongsToQueue } from '../storedMessageView.ts'
@@ -318,15 +319,18 @@ export class QueueRepair {
     const { tiered } = this.#host.tables
     if (isPartial) return
     let position = fromPosition
+    let salvaged = salvagedAfter(this.#host.tables, position)
     for (let unit = Math.max(0, queue.minOffset - first); unit < found.length; unit++) {
       if (found[unit] === 1) {
         position = unitPosition(bytes, unit * UNIT_BYTES)
+        if (found[unit + 1] === 0) salvaged = salvagedAfter(this.#host.tables, position)
         continue
       }
       const next = found.indexOf(1, unit)
       const before = next === -1 ? endPosition : unitPosition(bytes, next * UNIT_BYTES)
       const lost = writtenOffBefore(this.#host.tables, before)
       if (lost !== undefined && lost.to > position) position = Math.max(position, lost.from)
+      else if (salvaged >= 0 && salvaged <= before) position = Math.max(position, salvaged)
       else position = tiered.isOn ? tiered.gapFrom(position) : -1
       if (position < 0 || position > before) return
       putInt64(bytes, unit * UNIT_BYTES, position)

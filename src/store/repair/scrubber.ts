@@ -1,7 +1,7 @@
 /**
  * Verifies everything on disk in the background, because damage in data that is never read would go
- * unnoticed. It checks the state database, the log with its index, the consume queues, and the runs
- * of the key index. Damage is repaired as if a reader had found it.
+ * unnoticed. It checks the state database, the files of moved messages, the log with its index, the
+ * consume queues, and the runs of the key index. Damage is repaired as if a reader had found it.
  *
  *   waiting ──▶ log ──▶ queues ──▶ keys ──▶ waiting, until `intervalMs` after the round began
  *
@@ -12,6 +12,7 @@ import type { Timer } from '../../platform/index.ts'
 import type { StoreContext } from '../context.ts'
 import { StateDamagedError } from '../database/keyValueStore.ts'
 import { RecordKind, type ScrubRecord } from '../database/tablesCodec.ts'
+import { firstEndingAfter } from '../metadata/moved.ts'
 import { UNIT_BYTES } from '../queues/consumeQueue.ts'
 import type { StateIntegrity } from './stateIntegrity.ts'
 
@@ -135,12 +136,14 @@ export class Scrubber {
       }
       record.roundStartedMs = clock.wallMs()
       record.nextIndex = 1
+      record.nextMoved = 0
       record.bytes = 0
       record.damaged = 0
       await this.#enter('log')
     }
     if (record.phase === 'log') {
       await this.#state()
+      await this.#moved()
       await this.#log()
       await this.#enter('queues')
     }
@@ -164,6 +167,22 @@ export class Scrubber {
     } catch (error) {
       if (!(error instanceof StateDamagedError)) throw error
       this.#record.damaged += 1
+    }
+  }
+
+  /** Runs in the log's phase, because older versions and their tools know no other. */
+  async #moved(): Promise<void> {
+    const record = this.#record
+    const { movedFiles } = this.#host
+    for (;;) {
+      const at = firstEndingAfter(movedFiles.all, record.nextMoved ?? 0)
+      const file = movedFiles.all[at]
+      if (file === undefined) return
+      const isIntact = await movedFiles.verify(file, bytes => this.#pause(bytes))
+      // The file may have been deleted meanwhile.
+      if (!isIntact && movedFiles.at(file.first) !== undefined) record.damaged += 1
+      record.nextMoved = file.end
+      this.#progress(at + 1, movedFiles.all.length)
     }
   }
 

@@ -104,14 +104,15 @@ export class Mover implements MovedUsage {
   }
 
   /**
-   * Writes the file of a segment that is still in the log, unless it exists. Rejects if the log is
-   * damaged there, or with the disk's error.
+   * Writes the file of a segment that is still in the log, unless an intact one exists. Rejects if
+   * the log is damaged there, or with the disk's error.
    */
   async move(segment: SegmentRange, kept: KeptMessages): Promise<void> {
     const { movedFiles, log, whole } = this.#host
-    if (movedFiles.at(segment.first) !== undefined) return
+    const existing = movedFiles.at(segment.first)
+    if (existing !== undefined && !movedFiles.isDamaged(existing)) return
     const range = { fromPosition: segment.first, endPosition: segment.end }
-    const file = await this.#write(segment, kept, ({ message, pause }) =>
+    const file = await this.write(segment, kept, ({ message, pause }) =>
       scanMessages(log(), whole, range, {
         message,
         chunkDone: bytes => pause(bytes).then(() => true),
@@ -144,7 +145,7 @@ export class Mover implements MovedUsage {
     if (file === undefined) return
     const isEmpty = this.#usage.get(file)?.kept === 0
     const rewrite = (old: MovedFile): Promise<MovedFile> =>
-      this.#write(old, kept, async visitor => (isEmpty ? undefined : await old.scan(visitor)))
+      this.write(old, kept, async visitor => (isEmpty ? undefined : await old.scan(visitor)))
     const written = await movedFiles.use(file, rewrite).catch(ifMovedDamaged)
     this.rewrittenBytes += written?.bytes ?? 0
   }
@@ -188,7 +189,8 @@ export class Mover implements MovedUsage {
       this.#usage.set(segment, null)
   }
 
-  async #write(
+  /** Creates or replaces a segment's file with the kept ones of the messages that `scan` visits. */
+  async write(
     segment: SegmentRange,
     kept: KeptMessages,
     scan: (visitor: MovedVisitor) => Promise<void>

@@ -1,24 +1,27 @@
 /**
  * Handles applied entries that no peer repairs (R-D15). Every member restores them from its memory
  * or the bucket if it can, and replaces them with placeholders once the group has written them off.
+ * Files of moved messages that no peer repairs are written off by movedWriteOff.ts.
  */
 import { Mutex, PeriodicTask, reasonOf } from '../../platform/index.ts'
 import { ifDamaged, type LostRange } from '../../raft/index.ts'
 import type { Checkpoints } from '../checkpoint/checkpoint.ts'
-import type { StoreContext } from '../context.ts'
+import type { SegmentRange } from '../metadata/moved.ts'
+import { movedFileName } from '../moved/movedFile.ts'
 import { QueueDamagedError } from '../queues/queueFiles.ts'
 import { NO_BUCKET } from '../read/wholeLog.ts'
 import type { Command } from '../tables/commands.ts'
 import type { TieredStore } from '../tieredService.ts'
 import { putWrittenOff, type WrittenOff, writtenOff, writtenOffAt } from '../values/writtenOff.ts'
 import type { Loss } from './losses.ts'
+import { type MovedWriteOffHost, UnknownCopyError, writeOffMoved } from './movedWriteOff.ts'
 import { type CountingHost, lossesOfTrim } from './unconsumed.ts'
 
 const CHECK_MS = 1_000
 /** Pause after a search, which reads whole segments. */
 const RETRY_MS = 30_000
 
-export interface WriteOffsHost extends StoreContext, CountingHost {
+export interface WriteOffsHost extends MovedWriteOffHost, CountingHost {
   readonly checkpoints: Checkpoints
   readonly tiered: TieredStore | null
 }
@@ -75,13 +78,36 @@ export class WriteOffs {
   /** The consequence of unrepaired entries, and the next command; null if there are none. */
   get problem(): string | null {
     const index = this.unrepairedIndex
-    if (index === null) return null
+    if (index === null) return this.#movedProblem
     const { role, peers } = this.#host.node().status()
     const voters = peers.filter(({ voter }) => voter)
     const able = voters.filter(({ active, matchIndex }) => active && matchIndex >= index)
     return role === 'leader' && 2 * able.length < voters.length
       ? `the first is ${index}, and commits wait for members that lack it. Start all members; if this lasts, run mqadmin raftRestore on this one`
       : `the first is ${index}, and their consumers wait. Start all members; if this lasts, run mqadmin raftWriteOff`
+  }
+
+  get #movedProblem(): string | null {
+    const [first] = this.#host.movedRepair.hasFailed ? this.lackingFiles() : []
+    if (first === undefined) return null
+    return `the file of moved messages ${first.name} is missing or damaged, and its consumers wait. Start all members; if this lasts, run mqadmin raftWriteOff`
+  }
+
+  /** Returns the files of moved messages that are missing or damaged on this member. */
+  lackingFiles(): (SegmentRange & { readonly name: string })[] {
+    const segments = this.#host.movedRepair.lacking()
+    return segments.map(({ first, end }) => ({ first, end, name: movedFileName({ first, end }) }))
+  }
+
+  /** As `writeOffMoved`, but resolves to an UnknownCopyError. Leader only. */
+  writeOffFile(
+    file: SegmentRange,
+    commit: ((plan: WriteOffPlan) => Promise<unknown>) | null
+  ): Promise<WriteOffPlan | UnknownCopyError> {
+    return writeOffMoved(this.#host, file, commit).catch((error: unknown) => {
+      if (error instanceof UnknownCopyError) return error
+      throw error
+    })
   }
 
   #mark(): void {

@@ -52,8 +52,6 @@ for (const [what, lost] of [
 t.test('a backup reads the files that its manifest lists', async t => {
   const group = await Group.of(t, KEEPS_ALL)
   const { store, directory } = await group.leader()
-  await group.send(1)
-  t.match(decodeManifest(await store.raft.snapshotForBackup()), { version: 1, moved: undefined })
   await movePayments(group)
   const { snapshotId, moved = [] } = decodeManifest(await store.raft.snapshotForBackup())!
   t.equal(moved.length, store.tables.kept.segments.length)

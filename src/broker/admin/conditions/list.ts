@@ -236,6 +236,9 @@ export const conditions: readonly Condition[] = [
     severity: 'warning',
     says: 'Files are damaged',
     find({ store }) {
+      const moved = store.writeOffs.lackingFiles()
+      if (moved.length > 0)
+        return `${moved.length} files of moved messages, first ${moved[0]!.name}`
       const { queueBlocks, indexRuns } = store.runtime().damage
       const { length } = store.raft.log.lost.faults
       if (queueBlocks + indexRuns === 0) return length === 0 ? null : `${length} entries of the log`

@@ -146,13 +146,18 @@ function isConsistent(m: Manifest): boolean {
   return true
 }
 
+/** Returns the end position in the name of a file of moved messages; NaN for another name. */
+export function movedEndOf(name: string): number {
+  return Number(name.split('-')[1])
+}
+
 function hasValidFiles({ version, moved, lacking, start }: Manifest): boolean {
   if (moved === undefined || lacking === undefined) return version === 1 && moved === lacking
   if (version !== 2 || !Array.isArray(lacking)) return false
   // The names become paths.
   const names = [...moved.map(({ name }) => name), ...lacking]
   const isBeforeStart = (name: string): boolean =>
-    MOVED_FILE_NAME.test(name) && Number(name.split('-')[1]) <= start.position
+    MOVED_FILE_NAME.test(name) && movedEndOf(name) <= start.position
   if (!names.every(isBeforeStart) || new Set(names).size < names.length) return false
   return moved.every(({ bytes, crc }) => isCount(bytes) && bytes >= 4 && isCount(crc))
 }

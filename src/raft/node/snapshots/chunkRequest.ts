@@ -1,5 +1,6 @@
 import { crc32 } from 'node:zlib'
 import type { Clock, Logger, Timer } from '../../../platform/index.ts'
+import type { FetchedChunk } from '../../types.ts'
 import type { FileRange, FileRangeReply } from '../../wire/index.ts'
 
 /** Size of a request, and the part of a copy that is in memory. */
@@ -19,17 +20,11 @@ export interface ChunkHost {
   requestChunk(source: string, range: FileRange): void
 }
 
-export interface Chunk {
-  readonly bytes: Buffer
-  /** See `FileRangeReply`. */
-  readonly fileBytes: number
-}
-
 interface Pending {
   /** Read for each request, because another member may take over a snapshot. */
   readonly from: { readonly source: string }
   readonly range: FileRange
-  resolve(chunk: Chunk | null): void
+  resolve(chunk: FetchedChunk): void
   readonly requestedMs: number
   timer: Timer | null
 }
@@ -45,14 +40,14 @@ export class ChunkRequest {
   }
 
   /**
-   * Resolves to at least one byte of the range. Resolves to null if the source does not have it,
-   * after `cancel`, or if `attempts` requests get no reply.
+   * Resolves to at least one byte of the range. Resolves to `noReply` after `cancel`, or after
+   * `attempts` requests in vain.
    */
   fetch(
     from: Pending['from'],
     range: FileRange,
     attempts = Number.POSITIVE_INFINITY
-  ): Promise<Chunk | null> {
+  ): Promise<FetchedChunk> {
     const { clock } = this.#host
     return new Promise(resolve => {
       const pending: Pending = {
@@ -80,7 +75,7 @@ export class ChunkRequest {
     const { snapshotId, name, offset, length } = pending.range
     if (reply.snapshotId !== snapshotId || reply.name !== name || reply.offset !== offset) return
     if (reply.gone) {
-      this.cancel()
+      this.#resolve('gone')
       return
     }
     if (payload.length === 0 || payload.length > length || crc32(payload) !== reply.crc) {
@@ -95,10 +90,10 @@ export class ChunkRequest {
   }
 
   cancel(): void {
-    this.#resolve(null)
+    this.#resolve('noReply')
   }
 
-  #resolve(chunk: Chunk | null): void {
+  #resolve(chunk: FetchedChunk): void {
     const pending = this.#pending
     this.#pending = null
     pending?.timer?.cancel()

@@ -1,7 +1,6 @@
 import { type MovedListing, movedNameOf } from '../../log/index.ts'
-import type { MovedFileSource, MovedPart } from '../../types.ts'
+import type { Chunk, MovedFileSource, MovedPart } from '../../types.ts'
 import type { FileRange } from '../../wire/index.ts'
-import type { Chunk } from './chunkRequest.ts'
 
 /**
  * Used instead of a snapshot's id to request whichever file of moved messages a peer has under a

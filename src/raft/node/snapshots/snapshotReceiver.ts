@@ -207,7 +207,8 @@ export class SnapshotReceiver {
     if (!this.#isActive(current)) return null
     const { snapshotId } = current.manifest
     const { file: name, offset, bytes: length } = part
-    return (await this.#chunks.fetch(current, { snapshotId, name, offset, length }))?.bytes ?? null
+    const chunk = await this.#chunks.fetch(current, { snapshotId, name, offset, length })
+    return typeof chunk === 'string' ? null : chunk.bytes
   }
 
   /** Accepts a chunk, or drops it if it is not awaited. */

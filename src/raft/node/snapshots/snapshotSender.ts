@@ -7,17 +7,17 @@ import {
   type Manifest,
   manifestBytes,
   movedBytes,
+  movedEndOf,
   movedNameOf,
   type RaftLog,
   STATE_NAME,
   withMovedFiles
 } from '../../log/index.ts'
-import type { MovedFileSource, SavedState, SnapshotProgress } from '../../types.ts'
+import type { Chunk, MovedFileSource, SavedState, SnapshotProgress } from '../../types.ts'
 import type { FileRange } from '../../wire/index.ts'
 import { GrowthCredit } from '../growthCredit.ts'
-import type { Chunk } from './chunkRequest.ts'
 import type { SnapshotOptions } from './installPlan.ts'
-import { MovedSender } from './movedSender.ts'
+import { MovedSender, SALVAGE_ID } from './movedSender.ts'
 
 /** Subdirectory of the log directory with the derived states being offered. */
 const OFFERS_NAME = 'offers'
@@ -345,6 +345,9 @@ export class SnapshotSender {
     if (this.#stopped) return 'refused'
     const offer = this.#offers.find(known => known.manifest.snapshotId === range.snapshotId)
     let chunk: Chunk | null = null
+    // A write-off loses the messages of a file that is gone, so that reply must be certain.
+    const isSalvage = range.snapshotId === SALVAGE_ID
+    const mayComeLater = isSalvage && movedEndOf(range.name) > this.#host.log.startPosition
     try {
       if (offer === undefined) chunk = await this.#moved.readForRepair(peer, { ...range, length })
       else if (movedNameOf(range.name) === null)
@@ -356,8 +359,9 @@ export class SnapshotSender {
         file: range.name,
         cause: (error as Error).message
       })
+      if (isSalvage) return 'refused'
     }
-    if (this.#stopped) return 'refused'
+    if (this.#stopped || (chunk === null && mayComeLater)) return 'refused'
     // It may have restarted with another disk and need trimmed segments, so its earlier progress is
     // meaningless.
     if (chunk === null) offer?.pullers.delete(peer)

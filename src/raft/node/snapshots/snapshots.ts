@@ -10,6 +10,7 @@ import {
 } from '../../wire/index.ts'
 import type { Transport } from '../transport/transport.ts'
 import { planInstall } from './installPlan.ts'
+import { MovedFetcher } from './movedFetcher.ts'
 import { SnapshotReceiver } from './snapshotReceiver.ts'
 import { type SenderHost, SnapshotSender } from './snapshotSender.ts'
 
@@ -29,6 +30,7 @@ export class Snapshots {
   readonly #core: Raft
   readonly sender: SnapshotSender
   readonly receiver: SnapshotReceiver
+  readonly fetcher: MovedFetcher
   /** Payload of the newest offer. */
   #offered: { snapshotId: string; payload: Buffer } = { snapshotId: '', payload: NOTHING }
 
@@ -63,15 +65,17 @@ export class Snapshots {
       },
       commitsAreSlow: () => host.commitsAreSlow()
     })
+    const requestChunk = (source: string, range: FileRange): void => {
+      transport.sendRequest(source, FrameType.fileRange, fileRangeCodec.encode(range))
+      transport.flush()
+    }
+    this.fetcher = new MovedFetcher({ clock, logger, requestChunk })
     this.receiver = new SnapshotReceiver({
       ...common,
       plan: manifest => planInstall({ disk, directory, log, core, derivedBytes }, manifest),
       discard: manifest => host.discard(manifest),
       hasEntry: index => Math.min(core.commitIndex, log.syncedIndex) >= index,
-      requestChunk: (source, range: FileRange) => {
-        transport.sendRequest(source, FrameType.fileRange, fileRangeCodec.encode(range))
-        transport.flush()
-      },
+      requestChunk,
       copied: snapshot => host.deliver({ kind: 'snapshotCopied', snapshot }),
       abandoned: (snapshotId, reason) =>
         host.deliver({ kind: 'snapshotAbandoned', snapshotId, reason })
@@ -101,7 +105,9 @@ export class Snapshots {
       return true
     }
     if (frame.type !== FrameType.fileRangeReply) return false
-    this.receiver.reply(from, fileRangeReplyCodec.decode(frame.header), frame.payload)
+    const reply = fileRangeReplyCodec.decode(frame.header)
+    this.receiver.reply(from, reply, frame.payload)
+    this.fetcher.reply(from, reply, frame.payload)
     return true
   }
 
@@ -122,6 +128,7 @@ export class Snapshots {
 
   stop(): Promise<void> {
     this.sender.stop()
+    this.fetcher.stop()
     return this.receiver.stop()
   }
 }
