@@ -172,6 +172,8 @@ export class WritableStore {
     Pick<
       Retention,
       | 'backlogs'
+      | 'onRejected'
+      | 'setPinnedSpace'
       | 'isPinned'
       | 'absenceMs'
       | 'isProtected'

@@ -372,7 +372,7 @@ export const conditionsCodes: LogCodes = {
     level: 'warn',
     summary: 'A setting has no effect (`settingIgnored`).',
     remedy:
-      "The details name it. Correct or remove the line, which needs no restart, or restart the broker to apply a change. For a topic's `reserve.time`, raise the retention or lower the attribute."
+      "The details name it. Correct or remove the line, which needs no restart, or restart the broker to apply a change. For a topic's `reserve.time`, remove `cleanFileForciblyEnable=true`, raise the retention, or lower the attribute."
   },
   LMQ4101: {
     level: 'warn',
@@ -402,22 +402,21 @@ export const conditionsCodes: LogCodes = {
   LMQ4090: {
     level: 'warn',
     summary:
-      "A consumer group's backlog has outlived the retention time, or spans half of the disks (`backlogHoldsLog`).",
+      'A backlog has outlived the retention time, or occupies half of the disks (`backlogHoldsLog`).',
     remedy:
-      'Start or speed up the group in the details, or release its stuck key. If it no longer needs the topic, run `mqadmin releaseBacklog`.'
+      'Start or speed up the reader in the details, or release its stuck key. If a group no longer needs the backlog, run `mqadmin releaseBacklog`.'
   },
   LMQ4091: {
     level: 'error',
-    summary:
-      'The backlog of a protected consumer group fills the disks, so sends will be rejected (`backlogFillsDisk`).',
+    summary: 'A backlog fills the disks, so sends will be rejected (`backlogFillsDisk`).',
     remedy:
-      'Let the group in the details consume, or enlarge the disks. To give up the oldest messages of a topic, run `mqadmin releaseBacklog -g GROUP -t TOPIC`.'
+      'Let the reader in the details consume, or enlarge the disks. To give up the oldest messages, run `mqadmin releaseBacklog -g GROUP -t TOPIC`, `mqadmin discardDeadLetters` or `mqadmin setRetention`. Only the sends that add to the backlog are rejected, except with tiered storage and below feature level 5, which `mqadmin upgradeFeatureLevel` raises.'
   },
   LMQ4093: {
     level: 'error',
-    summary: "Full disks will delete a consumer group's backlog (`backlogAtRisk`).",
+    summary: 'Full disks will delete the backlog of a reader that has left (`backlogAtRisk`).',
     remedy:
-      'Let the group in the details consume, or enlarge the disks. To reject sends instead, run `mqadmin protectBacklog -g GROUP`. To accept the loss, run `mqadmin releaseBacklog -g GROUP -t TOPIC`.'
+      'Start the reader in the details with that topic, or enlarge the disks. To keep the backlog of a group, and reject the sends to its topic instead, run `mqadmin protectBacklog -g GROUP`. To accept the loss, run `mqadmin releaseBacklog -g GROUP -t TOPIC`.'
   },
   LMQ4130: {
     level: 'warn',

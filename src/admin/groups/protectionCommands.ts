@@ -5,7 +5,8 @@ import {
   PROTECTED_ATTRIBUTE,
   RELEASED_ATTRIBUTE,
   releasedTopics,
-  SubscriptionGroupConfig
+  SubscriptionGroupConfig,
+  withRelease
 } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
@@ -21,7 +22,7 @@ const GROUP_OPTIONS = {
 
 export const protectBacklog = command({
   name: 'protectBacklog',
-  description: "Make full disks reject sends instead of deleting a consumer group's backlog",
+  description: "Keep a consumer group's backlog on full disks even after the group has left",
   example: '-g shipping',
   options: {
     ...GROUP_OPTIONS,
@@ -49,21 +50,23 @@ export const protectBacklog = command({
 
 export const releaseBacklog = command({
   name: 'releaseBacklog',
-  description: "Let retention delete a consumer group's backlog in one topic, until protectBacklog",
+  description:
+    "Let retention delete a consumer group's backlog in one topic, until it has caught up",
   example: '-g shipping -t Orders',
   options: { ...GROUP_OPTIONS, topic: required('t', 'topic') },
   async *run(context, { group, cluster, topic }) {
     // Light message queues and the retry topics of POP need no route.
     if (!topic.startsWith('%') && (await routeOrNull(context, topic)) === null)
       throw new CommandError(`there is no topic ${topic}`)
+    const nowMs = context.platform.clock.wallMs()
     const changesOf = (released: readonly string[]): [string, string][] => [
-      [`+${RELEASED_ATTRIBUTE}`, [...new Set([...released, topic])].join(';')]
+      [`+${RELEASED_ATTRIBUTE}`, withRelease(released, topic, nowMs)]
     ]
     for await (const brokerAddr of changeAttributes(context, cluster, group, changesOf))
       yield { brokerAddr, group, topic }
   },
   text: ({ brokerAddr, group, topic }) =>
-    `Retention at ${brokerAddr} may delete the messages of ${topic} that ${group} has not consumed.\n`
+    `Retention at ${brokerAddr} may delete the messages of ${topic} that ${group} has not consumed, until the group has caught up.\n`
 })
 
 /** Changes a group at each broker group that has it or its offsets, and yields their addresses. */

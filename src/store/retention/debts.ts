@@ -55,6 +55,11 @@ export interface DebtQuery {
   readonly byWallClock: boolean
   /** A retention, ms. If it is set, the topics with a longer `reserve.time` count as debts too. */
   readonly reservedMs?: number
+  /**
+   * Finds instead the debts that an operator has released, each under the group that was named. One
+   * whose oldest messages are deleted has position 0: its reader has not advanced by itself.
+   */
+  readonly ofReleased?: true
 }
 
 /** Resolves to the debts of readers, in no order. Visits all queues. */
@@ -112,7 +117,7 @@ class DebtSearch {
     if (keepsUnfinished(this.#settings) && this.#query.from < this.#query.before) {
       await this.#searchGroups()
       this.#searchKeys()
-      await this.#searchResolvers()
+      if (!this.#query.ofReleased) await this.#searchResolvers()
       await this.#searchOtherReaders()
       await this.#searchReserveTimes()
     }
@@ -146,7 +151,8 @@ class DebtSearch {
       if (hasLeft === null) continue
       // Its resent messages are in the retry topic, whose offset has passed them.
       for (const topic of [backlog.topic, retryTopic(group)]) {
-        const position = Math.max(firstPosition, this.#startOf(topic))
+        const start = this.#query.ofReleased ? 0 : this.#startOf(topic)
+        const position = Math.max(firstPosition, start)
         if (tables.topics.has(topic))
           this.#add({ topic, queueId: null, kind: 'group', group, position, hasLeft })
       }
@@ -176,11 +182,21 @@ class DebtSearch {
       const target = this.#targetOf(topic, queueId)
       if (target === null) continue
       this.#read.add(target.topic)
+      if (this.#query.ofReleased) {
+        await this.#addReleased(target, reader)
+        continue
+      }
       const protections = this.#protectionsOf(reader)
       if (protections.includes('released')) continue
       const hasLeft = reader.hasLeft && !protections.includes('protected')
       await this.#addFrom(target, offset, { kind, group, hasLeft })
     }
+  }
+
+  async #addReleased(target: Target, { kind, name, topic, offset }: OtherReader): Promise<void> {
+    for (const group of kind === 'broadcaster' ? [name] : [GATEWAY_GROUP, name])
+      if (protectionOf(this.#host.tables, this.#settings, topic, group) === 'released')
+        await this.#addFrom(target, offset, { kind, group, hasLeft: false })
   }
 
   /** `GATEWAY_GROUP` stands for all subscribers of gateways. */
@@ -215,10 +231,11 @@ class DebtSearch {
     return { topic: liteTopicOf(name)?.parent ?? LIGHT_QUEUES, queueId: null, queue }
   }
 
-  /** Returns null if the operator has released the group's backlog. */
+  /** Returns null if the query omits the group's backlog, as it usually does a released one. */
   #hasLeft(topic: string, group: string): boolean | null {
     const { tables, activity } = this.#host
     const protection = protectionOf(tables, this.#settings, topic, group)
+    if (this.#query.ofReleased) return protection === 'released' ? false : null
     if (protection !== null) return protection === 'released' ? null : false
     return !activity().isActive(topic, group, this.#query.byWallClock)
   }
@@ -249,6 +266,8 @@ class DebtSearch {
       next = queue.builtOffset!
     }
     let position = await positionOf(next)
+    if (this.#query.ofReleased && position < Number.POSITIVE_INFINITY && Math.max(offset, 0) < next)
+      return this.#add({ topic, queueId, ...reader, position: 0 })
     if (position < start) {
       next = await lookups.offsetAt(queue, start)
       position = await positionOf(next)

@@ -5,9 +5,16 @@ import {
   PROTECTED_ATTRIBUTE,
   poppedTopicOf,
   RELEASED_ATTRIBUTE,
-  releasedTopics
+  releasedTopics,
+  releaseOf
 } from '../../protocol/index.ts'
+import { LIGHT_QUEUES } from '../metadata/moved.ts'
+import { offsetsKey } from '../metadata/offsets.ts'
 import type { Tables } from '../tables/tables.ts'
+import { TEXT_VALUES, ValueMap } from '../values/valueMap.ts'
+
+/** By `topic@group`, the `releaseOf` that has ended in this broker group (releases.ts). */
+export const ENDED_RELEASES = new ValueMap('endedReleases', TEXT_VALUES)
 
 export interface PolicySettings {
   /**
@@ -40,10 +47,21 @@ export function protectionOf(
   group: string
 ): 'protected' | 'released' | null {
   const attributes = attributesOf(tables, group)
-  const released = releasedTopics(attributes[RELEASED_ATTRIBUTE])
-  if (released.includes(topic) || released.includes(poppedTopicOf(topic, group))) return 'released'
+  // One release covers the retries of a topic, and one all light message queues.
+  const wider = topic.startsWith(LIGHT_QUEUES) ? LIGHT_QUEUES : poppedTopicOf(topic, group)
+  if (isReleased(tables, topic, group) || isReleased(tables, wider, group)) return 'released'
   const byDefault = settings.protectsAllGroups && (group === GATEWAY_GROUP || !isOfTool(group))
   return isProtecting(attributes[PROTECTED_ATTRIBUTE], byDefault) ? 'protected' : null
+}
+
+/** Returns what identifies the operator's last release of a backlog; undefined without one. */
+export function lastRelease(tables: Tables, topic: string, group: string): string | undefined {
+  return releaseOf(releasedTopics(attributesOf(tables, group)[RELEASED_ATTRIBUTE]), topic)
+}
+
+export function isReleased(tables: Tables, topic: string, group: string): boolean {
+  const release = lastRelease(tables, topic, group)
+  return release !== undefined && release !== ENDED_RELEASES.get(tables, offsetsKey(topic, group))
 }
 
 export function attributesOf(tables: Tables, group: string): Record<string, string | undefined> {

@@ -115,7 +115,9 @@ export class Plan {
     const ofMoved = await this.#sum(facts =>
       survey.bytesIn(facts, facts.start, Math.min(logStart, this.#from(facts, cut)))
     )
-    return ofMoved + Math.max(0, cut - logStart - (await this.movedBytes(cut)))
+    // Deleting a consumed message from its queue frees nothing while its marker keeps it.
+    const freed = Math.max(0, ofMoved - survey.sharedMovedBytes(cut))
+    return freed + Math.max(0, cut - logStart - (await this.movedBytes(cut)))
   }
 
   async #sum(bytesOf: (facts: QueueFacts) => Promise<number>): Promise<number> {

@@ -16,6 +16,7 @@ import {
 } from '../../platform/index.ts'
 import { ifDamaged, NotLeaderError, type RaftStatus, type SegmentInfo } from '../../raft/index.ts'
 import { type FeatureLookups, featuresOf } from '../features.ts'
+import { Listeners } from '../listeners.ts'
 import { MOVING_LEVEL } from '../metadata/moved.ts'
 import type { QueueTable } from '../queues/queueTable.ts'
 import type { WholeLog } from '../read/wholeLog.ts'
@@ -26,6 +27,7 @@ import type { Tables } from '../tables/tables.ts'
 import type { TrimVerifier } from '../tieredService.ts'
 import {
   BACKLOG_FRACTION,
+  type BacklogReport,
   type Extent,
   NO_BACKLOGS,
   reportOfLog,
@@ -36,6 +38,8 @@ import { type Debt, oldestByReader, readersDebts } from './debts.ts'
 import { keepsUnfinished, type PolicySettings, protectionOf } from './diskPolicy.ts'
 import { DiskUsage, type DiskUsageHost, type DiskUsageSettings } from './diskUsage.ts'
 import { type ProposalHost, Proposals } from './proposal.ts'
+import { Releases } from './releases.ts'
+import { SharedSizes } from './sharedSizes.ts'
 import { Survey, type SurveyHost, type TopicFacts } from './survey.ts'
 import { type LimitsHost, TrimLimits } from './trimLimits.ts'
 import type { Trimmer } from './trimmer.ts'
@@ -135,10 +139,15 @@ export class Retention {
   /** Monotonic times from which a survey may run, and must although nothing else requires it. */
   #surveyMs = { may: 0, must: 0 }
   readonly #proposals: Proposals
+  readonly #sharedSizes: SharedSizes
+  readonly #releases: Releases
   /** The log position at which `check` is due. */
   checkPosition = Number.POSITIVE_INFINITY
-  /** Current only on the leader. */
-  backlogs = NO_BACKLOGS
+  #backlogs = NO_BACKLOGS
+  readonly #rejections: Listeners<void>
+  /** The last term in which this member has searched for the topics to reject. */
+  #reportedTerm = 0
+  #pinnedSpace: (() => Promise<number>) | null = null
   /** Whether the leader's last trim had to wait for a relocation. */
   isPinned = false
   readonly diskUsage: DiskUsage
@@ -152,6 +161,9 @@ export class Retention {
     this.#passes = new PeriodicTask(host.clock, () => this.#tryPass())
     this.diskUsage = new DiskUsage(host, settings)
     this.#proposals = new Proposals(host)
+    this.#sharedSizes = new SharedSizes(host)
+    this.#releases = new Releases(host, settings)
+    this.#rejections = new Listeners(host.logger)
     const features = featuresOf(host.tables)
     this.tiered = features && new features.TieredRetention(host, settings)
     this.#tables = tablesOf(host.tables.isCoreOnly)
@@ -180,6 +192,36 @@ export class Retention {
    */
   cleanExpired(): Promise<boolean> {
     return this.#clean(true)
+  }
+
+  /** Current only on the leader. */
+  get backlogs(): BacklogReport {
+    return this.#backlogs
+  }
+
+  private set backlogs(report: BacklogReport) {
+    const wasRejecting = this.#backlogs.rejected.size > 0
+    this.#backlogs = report
+    if (wasRejecting || report.rejected.size > 0) this.#rejections.emit()
+  }
+
+  /**
+   * Calls `listener` with each report while `backlogs.rejected` has topics, and with the first one
+   * without. Returns a function that removes it.
+   */
+  onRejected(listener: () => void): () => void {
+    return this.#rejections.add(listener)
+  }
+
+  /**
+   * Sets the source of the bytes that pinned messages need in the log (see `Store.onPinned`).
+   * Returns a function that removes it.
+   */
+  setPinnedSpace(measure: () => Promise<number>): () => void {
+    this.#pinnedSpace = measure
+    return () => {
+      if (this.#pinnedSpace === measure) this.#pinnedSpace = null
+    }
   }
 
   /** Returns whether the operator has protected a group's backlog in a topic. */
@@ -232,7 +274,7 @@ export class Retention {
    */
   async topics(): Promise<readonly TopicFacts[]> {
     const expiredEnd = await this.#expiredEnd(new TrimLimits(this.#host, true).segments, false)
-    return (await this.#survey(expiredEnd, false)).topics
+    return (await this.#survey(expiredEnd, false, false)).topics
   }
 
   /** The position from which a trim deletes the last copy of a message. */
@@ -335,7 +377,7 @@ export class Retention {
   }
 
   async #pass(): Promise<void> {
-    const { clock, trimmer } = this.#host
+    const { clock, trimmer, node } = this.#host
     this.#checking = this.diskUsage.check(true)
     await this.#checking
     const { neededBytes, isLowOnSpace } = this.diskUsage
@@ -343,7 +385,10 @@ export class Retention {
     const nowMs = clock.monotonicMs()
     // A rejected topic is accepted again as soon as its consumers have made space.
     const isUrgent = neededBytes > 0 || isLowOnSpace || this.backlogs.rejected.size > 0
-    if (nowMs < this.#cleanDueMs && !isUrgent) return
+    // A new leader must find out at once which topics its predecessor has rejected.
+    const isNew = node().ready && node().term !== this.#reportedTerm && this.#isFilling
+    if (nowMs < this.#cleanDueMs && !isUrgent && !isNew) return
+    if (isNew) this.#reportedTerm = node().term
     this.#cleanDueMs = nowMs + this.#settings.cleanIntervalMs
     trimmer.check()
     await this.#clean(false)
@@ -384,6 +429,7 @@ export class Retention {
     if (!manual && clock.monotonicMs() < this.#expireDueMs) return
     this.#expireDueMs = clock.monotonicMs() + EXPIRE_INTERVAL_MS
     for (const table of this.#tables) await table.expire?.(tables, this.#tableLog([], manual))
+    for (const command of await this.#releases.review()) await this.#host.execute(command)
   }
 
   async #freeExpired(): Promise<boolean> {
@@ -431,14 +477,24 @@ export class Retention {
     return this.canMove && readable.topics().some(t => tables.visibility(t).start > position)
   }
 
-  async #survey(expiredEnd: number, byWallClock: boolean): Promise<Survey> {
+  async #survey(expiredEnd: number, byWallClock: boolean, decides = true): Promise<Survey> {
     const { clock, sizes, node } = this.#host
     if (keepsUnfinished(this.#settings)) await settlesWithin(clock, MEASURE_MS_MAX, sizes.measure())
-    const beganMs = clock.monotonicMs()
     const { canMove } = this
     const reservedMs = this.#reservedMs
-    const query = { reservedMs, expiredEnd, nowMs: node().timeMs(), byWallClock, canMove }
+    const sharedSizes = canMove && this.#isFilling ? this.#sharedSizes : null
+    const query = {
+      sharedSizes,
+      reservedMs,
+      expiredEnd,
+      nowMs: node().timeMs(),
+      byWallClock,
+      canMove
+    }
+    const beganMs = clock.monotonicMs()
     const survey = await Survey.take(this.#host, this.#settings, query)
+    // An operator's queries must not keep postponing the next decision.
+    if (!decides) return survey
     const nowMs = clock.monotonicMs()
     const pauseMs = SURVEY_PAUSE_FACTOR * (nowMs - beganMs)
     this.#surveyMs = { may: nowMs + pauseMs, must: nowMs + EXPIRE_INTERVAL_MS }
@@ -462,7 +518,8 @@ export class Retention {
     const expiredEnd = manual || neededBytes > 0 || this.#isTimeToDelete ? expired : 0
     const survey = await this.#survey(expiredEnd, manual || this.#areClocksStable)
     const extent = this.#extent(limits, expired, neededBytes)
-    if (canMove) this.backlogs = reportOfTopics(survey.topics, extent)
+    const pinnedBytes = canMove && this.#isFilling ? await this.#pinnedSpace?.() : 0
+    if (canMove) this.backlogs = reportOfTopics(survey.topics, extent, pinnedBytes)
     else if (!isTiered) this.backlogs = reportOfLog(survey.debts, extent)
     const logStart = tables.keptFrom(0)
     const strays = this.#strayPops(survey)
@@ -479,7 +536,9 @@ export class Retention {
     const position = start?.firstPosition ?? logStart
     if (!isTiered) this.isPinned = position < target
     if (position < target) limits.requestRelocation(pinned, target)
-    else if (neededBytes > 0 && strays.some(pop => pop.position < logStart)) host.pinned(logStart)
+    // A moved message that is still in flight makes all later ones of its queue count as owed.
+    else if ((neededBytes > 0 || this.#isFilling) && strays.some(pop => pop.position < logStart))
+      host.pinned(logStart)
     const outcome = await plan.outcome(Math.min(cut, position), position)
     invariant(canMove || outcome.movedFrom >= position, 'a group that cannot move keeps its log')
     const segments = limits.segments.filter(each => start && each.firstPosition <= position)

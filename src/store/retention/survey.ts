@@ -16,6 +16,7 @@ import { marksOf, type QueueMarks, type TopicBytes } from './decision.ts'
 import { keepsUnfinished, type PolicySettings } from './diskPolicy.ts'
 import { firstPinned } from './logPins.ts'
 import type { MovedUsage } from './mover.ts'
+import type { SharedSize, SharedSizes } from './sharedSizes.ts'
 import { type CountingHost, QUEUES_PER_TICK } from './unconsumed.ts'
 
 const NONE = Number.POSITIVE_INFINITY
@@ -35,6 +36,8 @@ export interface SurveyQuery {
   readonly byWallClock: boolean
   /** Whether messages can be moved. Otherwise everything after a debt stays too. */
   readonly canMove: boolean
+  /** null while the disks have so much space that such an estimate is not worth its reads. */
+  readonly sharedSizes: SharedSizes | null
 }
 
 export interface QueueFacts extends QueueMarks {
@@ -59,6 +62,7 @@ export class Survey {
   readonly #query: SurveyQuery
   /** The results of searches: by queue, the first unit at or after each position. */
   readonly #units = new Map<ReadableQueue, Map<number, number>>()
+  readonly #shared = new Map<string, SharedSize>()
 
   /** Visits all queues. Rejects if the units of one cannot be read. */
   static async take(
@@ -78,12 +82,21 @@ export class Survey {
   }
 
   /** Resolves to the estimated bytes of a queue's messages in the positions [from, to). */
-  async bytesIn({ queue }: QueueFacts, from: number, to: number): Promise<number> {
+  async bytesIn({ topic, key, queue }: QueueFacts, from: number, to: number): Promise<number> {
+    if (key === ALL_QUEUES) return this.#shared.get(topic)?.bytesIn(from, to) ?? 0
     if (queue === null || from >= to) return 0
     const [first, end] = [await this.#unitAt(queue, from), await this.#unitAt(queue, to)]
     if (first >= end) return 0
     const measured = this.#host.sizes.between(queue, first, end)
     return measured ?? (end - first) * ((await this.#host.lookups.unitOf(queue, first))?.size ?? 0)
+  }
+
+  /** Returns an upper bound of the moved bytes before a cut that are owed outside their queues. */
+  sharedMovedBytes(cut: number): number {
+    let bytes = 0
+    for (const { topic, queues } of this.topics)
+      if (!isTopic(topic) && queues[0]!.owedFrom < cut) bytes += this.#host.moved.sharedBytes(topic)
+    return bytes
   }
 
   /** Resolves to a lower bound of a queue's first message from a position on; infinite if none. */
@@ -123,7 +136,7 @@ export class Survey {
       for (const facts of this.#queuesOf(topic, debts.filter(isHeld)))
         queues.push(await this.#pastExpiredFile(facts))
       const hasReader = read.has(topic) || isSystemTopic(topic) || !isTopic(topic)
-      this.topics.push({ topic, hasReader, queues, debts, ...(await this.#measure(topic, queues)) })
+      this.topics.push({ topic, hasReader, queues, debts, ...(await this.#measure(queues)) })
       checked += queues.length
       if (checked < QUEUES_PER_TICK) continue
       checked = 0
@@ -207,14 +220,27 @@ export class Survey {
     return { ...facts, ...marksOf(start, end, Math.max(end, idleEnd), Math.max(end, owedFrom)) }
   }
 
-  async #measure(topic: string, queues: readonly QueueFacts[]) {
+  /** Measures `MARKERS_TOPIC` or `LIGHT_QUEUES`. Call it after all topics. */
+  async #measureShared({ topic, owedFrom }: QueueFacts): Promise<{ owed: number; idle: number }> {
+    const { moved, tables } = this.#host
+    const { sharedSizes } = this.#query
+    const kept = moved.sharedBytes(topic)
+    const movedBytes = owedFrom < tables.trim.position ? kept : 0
+    const idle = kept - movedBytes
+    if (sharedSizes === null || owedFrom === NONE) return { owed: movedBytes, idle }
+    const size = await sharedSizes.of(topic, { position: owedFrom, movedBytes }, this.topics)
+    this.#shared.set(topic, size)
+    const logStart = Math.max(owedFrom, tables.trim.position)
+    return { owed: size.ownFraction * movedBytes + size.bytesIn(logStart, NONE), idle }
+  }
+
+  async #measure(queues: readonly QueueFacts[]) {
     const bytes = { expired: 0, idle: 0, departed: 0, owed: 0 }
     for (const facts of queues) {
       const { start, expiredEnd, idleEnd, owedFrom, key } = facts
-      // Only the files tell the size of such messages, so those in the log do not count yet.
       if (key === ALL_QUEUES) {
-        const isOwed = owedFrom < this.#host.tables.trim.position
-        bytes[isOwed ? 'owed' : 'idle'] = this.#host.moved.sharedBytes(topic)
+        const { owed, idle } = await this.#measureShared(facts)
+        return { ...bytes, owed, idle }
       }
       bytes.expired += await this.bytesIn(facts, start, expiredEnd)
       bytes.idle += await this.bytesIn(facts, expiredEnd, idleEnd)

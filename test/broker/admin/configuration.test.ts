@@ -139,16 +139,17 @@ t.test('the sample files raise no warning', async t => {
   }
 })
 
-t.test('updateTopic and check name a reserve.time that outlasts the retention', async t => {
+t.test('updateTopic and check name a reserve.time that outlasts a forced retention', async t => {
   const broker = await startBroker(t)
   await serving(broker)
   const update = (topic: string, hours: number) =>
     mqadmin('updateTopic', '-b', broker.address, '-t', topic, '-a', `+reserve.time=${hours}`)
   t.notMatch(await update('Quotes', 72), 'fileReservedTime')
-  t.notMatch(await update('%DLQ%billing', 720), 'fileReservedTime')
+  t.notMatch(await update('Payments', 720), 'fileReservedTime')
   t.equal(await details(broker, 'settingIgnored'), undefined)
+  broker.config.update([['cleanFileForciblyEnable', 'true']])
   const text =
-    'reserve.time of Payments is 720 hours, but fileReservedTime keeps messages for only 72'
+    'reserve.time of Payments is 720 hours, but fileReservedTime keeps messages for only 72 while cleanFileForciblyEnable is true'
   t.match(await update('Payments', 720), text)
   t.equal(await details(broker, 'settingIgnored'), text)
   broker.config.update([['fileReservedTime', '720']])

@@ -82,10 +82,16 @@ t.test(
     // On a smaller disk, the last segment and the indexes take too large a part.
     const before = await onSmallDisk(c, 2)
     await before.commit('G', 'T', 0)
-    const { count, error } = await before.flood('T', async n => n % 4 === 0 && before.turnOver(1 / MESSAGES_PER_DISK))
+    const { count, error } = await before.flood(
+      'T',
+      async n => n % 4 === 0 && before.turnOver(1 / MESSAGES_PER_DISK)
+    )
     t.match(error, REJECTED)
     t.match(error.message, /occupies \d\.\d MiB of the \d\.\d MiB .* G has not consumed T/)
-    t.ok(count * BODY_BYTES >= 0.7 * 2 * DISK_BYTES, `${count} of ${2 * MESSAGES_PER_DISK} messages`)
+    t.ok(
+      count * BODY_BYTES >= 0.7 * 2 * DISK_BYTES,
+      `${count} of ${2 * MESSAGES_PER_DISK} messages`
+    )
     await before.turnOver(1)
     t.match(await before.trySend('T'), REJECTED)
     t.equal(await before.finding('diskFull'), undefined)
@@ -202,5 +208,67 @@ t.test(
     await untilAccepted('Filler')
     await turnOver(1)
     t.strictSame(await bodies('T', 'G'), ['owed'])
+  })
+)
+
+t.test(
+  'a release lasts until its group has caught up, and can then be made again',
+  withGroups(SMALL, async (t, c) => {
+    const { store, send, commit, flood, runAdvice, untilAccepted } = await onSmallDisk(c)
+    const isOwed = async (): Promise<boolean> => {
+      await store.cleanExpired()
+      return (await store.retention.topics()).some(({ topic, owed }) => topic === 'T' && owed > 0)
+    }
+    await commit('G', 'T', 0)
+    await runAdvice((await flood('T')).error)
+    await untilAccepted('T')
+    await t.rejects(flood('T'), /never rejected/)
+    t.equal(await isOwed(), false, 'the deletion of its backlog does not end the release')
+    await commit('G', 'T', store.queues.maxOffset('T', 0))
+    await send('T', 'next')
+    t.equal(await isOwed(), true)
+    await c.run('releaseBacklog -g G -t T')
+    t.equal(await isOwed(), false)
+  })
+)
+
+t.test(
+  'deduplication windows that fill the disk stop only the sends with new keys',
+  withGroups(SMALL, async (t, c) => {
+    const { commit, flood, trySend, turnOver } = await onSmallDisk(c)
+    const keyed = (n: number) => ({ UNIQ_KEY: `A${n}`, LMQ_DEDUPLICATION_KEY: `k${n}` })
+    const { error } = await flood('T', n => commit('G', 'T', n + 1), keyed)
+    t.match(error, REJECTED)
+    t.match(error.message, 'deduplication windows')
+    t.equal(await trySend('T'), null)
+    t.equal(await trySend('T', keyed(0)), null, 'a duplicate is still recognized')
+    await turnOver(0.3)
+  })
+)
+
+t.test(
+  'a backlog in light message queues stops only the sends to those',
+  withGroups({ ...SMALL, enableLmq: 'true', enableMultiDispatch: 'true' }, async (t, c) => {
+    const { send, commit, flood, trySend, runAdvice, untilAccepted } = await onSmallDisk(c)
+    const light = { INNER_MULTI_DISPATCH: '%LMQ%q' }
+    await send('T', 'first', light)
+    await commit('G', '%LMQ%q', 0)
+    const { error } = await flood('T', undefined, () => light)
+    t.match(error.message, 'G has not consumed its light message queues')
+    t.equal(await trySend('T'), null)
+    await runAdvice(error)
+    await untilAccepted('T', light)
+  })
+)
+
+t.test(
+  'timers that occupy a quarter of the disk leave the backlog less of it',
+  withGroups(SMALL, async (t, c) => {
+    const { send, commit, flood, trySend } = await onSmallDisk(c)
+    for (let n = 0; n < MESSAGES_PER_DISK / 4; n++)
+      await send('Filler', 'x'.repeat(BODY_BYTES), { TIMER_DELAY_SEC: '3600' })
+    await commit('G', 'T', 0)
+    t.match((await flood('T')).error, REJECTED)
+    t.equal(await trySend('Filler'), null)
   })
 )

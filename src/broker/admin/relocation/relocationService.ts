@@ -51,6 +51,16 @@ export class RelocationService {
     })
   }
 
+  lead(term: LeaderTerm): void {
+    // A message that cannot be read must not stop retention.
+    const neededBytes = (): Promise<number> =>
+      this.#measure().then(
+        ({ bytes }) => bytes / CROWDED_RATIO_MAX,
+        () => 0
+      )
+    term.onEnd(this.#broker.store.retention.setPinnedSpace(neededBytes))
+  }
+
   async #run(): Promise<void> {
     const { store, term, logger } = this.#broker
     // Delayed messages of the last run still wait for space; more would only join them.

@@ -1,11 +1,15 @@
 /**
- * The attributes of a consumer group that decide whether a full disk may delete its backlog
+ * The attributes of a consumer group that decide whether retention may delete its backlog
  * (docs/operating/raft.md#protect-a-consumer-group).
  */
 
 /** `true` or `false`. Without it, `protectUnconsumedMessages` decides. */
 export const PROTECTED_ATTRIBUTE = 'backlog.protected'
-/** The topics whose backlog is neither kept nor reported as at risk, separated by semicolons. */
+/**
+ * The topics whose backlog is not owed, separated by semicolons. The group's settings are the same
+ * in all broker groups, but a release ends in each at its own time. So an entry stays, and a further
+ * one, `topic@time`, distinguishes a new release from one that has ended.
+ */
 export const RELEASED_ATTRIBUTE = 'backlog.released.topics'
 
 /** Returns whether a value of `PROTECTED_ATTRIBUTE` protects its group. */
@@ -13,7 +17,19 @@ export function isProtecting(value: string | undefined, byDefault = false): bool
   return value === undefined ? byDefault : value.toLowerCase() === 'true'
 }
 
-/** Returns the topics in a value of `RELEASED_ATTRIBUTE`. */
+/** Returns the entries in a value of `RELEASED_ATTRIBUTE`. */
 export function releasedTopics(value: string | undefined): string[] {
   return value ? value.split(';') : []
+}
+
+/** Returns the entry that identifies the release of a topic; undefined if there is none. */
+export function releaseOf(entries: readonly string[], topic: string): string | undefined {
+  if (!entries.includes(topic)) return undefined
+  return entries.find(entry => entry.startsWith(`${topic}@`)) ?? topic
+}
+
+/** Returns a value of `RELEASED_ATTRIBUTE` that releases a topic anew. */
+export function withRelease(entries: readonly string[], topic: string, wallMs: number): string {
+  const others = entries.filter(entry => entry.split('@')[0] !== topic)
+  return [...others, topic, `${topic}@${Math.floor(wallMs)}`].join(';')
 }

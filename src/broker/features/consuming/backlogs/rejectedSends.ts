@@ -26,8 +26,6 @@ import { recentSources } from './sources.ts'
 
 type Needs = Pick<CoreContext, 'store' | 'logger'>
 
-const POLL_MS = 50
-
 interface Rejection extends SendRejection {
   readonly debt: RejectingDebt
 }
@@ -58,13 +56,7 @@ export class RejectedSends implements SendFeature {
       this.#update()
       void this.#mutex.run(() => this.#findSources(term))
     }
-    const { retention } = this.#broker.store
-    let known = retention.backlogs.rejected
-    term.every(POLL_MS, () => {
-      const { rejected } = retention.backlogs
-      if (rejected !== known && rejected.size + known.size > 0) update()
-      known = rejected
-    })
+    term.onEnd(this.#broker.store.retention.onRejected(update))
     update()
   }
 
