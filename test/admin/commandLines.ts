@@ -42,7 +42,7 @@ export async function commandLines(t: Test) {
   await until(() => cluster.leader().topics.find('%RETRY%billing') !== undefined)
   // A name alone stands for its example. The other lines give results of another shape.
   const lines = `
-    topicList; topicList -c; topicRoute; topicRoute -t Orders -l; topicStatus; topicClusterList; allocateMQ
+    topicList; topicList -c; topicList -s; topicRoute; topicRoute -t Orders -l; topicStatus; topicClusterList; allocateMQ
     updateTopic -c C -t New -r 1 -w 1 -o true; deleteTopic -c C -t New; switchTimerEngine
     updateOrderConf -t Orders -m put -v b:1; updateOrderConf; updateOrderConf -t Orders -m delete
     updateTopicPerm; updateTopicPerm -b ${address} -t TopicTest -p 6; updateSubGroup; clearSkippedMessages

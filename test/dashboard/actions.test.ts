@@ -32,6 +32,13 @@ t.test('an administrator manages a topic', inBrowser(), async t => {
   t.match(await confirm(page, 'Change topic'), 'Write queues 5 → 6')
 
   await page.goto(`${console.url}/topics/Orders`)
+  await page.getByRole('link', { name: 'Set retention' }).click()
+  await page.getByLabel('Retention in hours').fill('720')
+  await page.getByRole('button', { name: 'Continue' }).click()
+  t.match(await confirm(page, 'Set retention'), 'keeps its messages for 720 hours')
+  await page.getByRole('link', { name: 'Continue' }).click()
+  t.match(await page.locator('dl').innerText(), /Retention\s+30 days/)
+
   await page.getByRole('link', { name: 'Send a message' }).click()
   await page.getByLabel('Key', { exact: true }).fill('first')
   await page.getByLabel('Body').fill('<script>alert(1)</script>')

@@ -35,6 +35,7 @@ async function open(t: Test, nameServer: string) {
 }
 
 const hasSize = ({ bytes, isEstimate }: TopicRow): boolean => bytes !== null && !isEstimate
+const hasOldest = ({ messages, oldestMs }: TopicRow): boolean => messages === 0 || oldestMs !== null
 const hasAge = ({ ageMs }: GroupRow): boolean => ageMs !== null
 
 /** Stores messages. Resolves to their bytes in the log. */
@@ -80,6 +81,12 @@ t.test('the lists show sizes, lags and ages, sort all rows, and read no messages
     { name: 'Orders', bytes, messages: 15, lag: 14, lagGroup: 'slow', retentionMs: 72 * HOUR_MS },
     { name: 'A0', bytes: 0, messages: 0, isPartial: false, retentionMs: 5 * HOUR_MS }
   ])
+  t.match(await rows('/topics', hasOldest), [
+    { name: 'Videos', owedBytes: 0 },
+    { name: 'Orders', oldestMs: Number }
+  ])
+  // The index may lack the time of a topic's oldest message. Its header is then read, once.
+  t.ok(countReads() <= 2 * 3)
   const youngestMs = store.storeClock.wallMs() - afterMs
   const groups = await rows('/groups', hasAge)
   t.match(groups, [

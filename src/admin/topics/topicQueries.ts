@@ -13,7 +13,7 @@ import {
   type TopicOffset
 } from '../../protocol/index.ts'
 import { command } from '../cli/command.ts'
-import { CommandError, nullOn } from '../cli/errors.ts'
+import { CommandError, nullOn, UsageError } from '../cli/errors.ts'
 import { flag, nameList, ROUTE, required } from '../cli/options.ts'
 import { fromEach, unlessSilent, type WithAdmin } from '../cli/reach.ts'
 import { table, timeOr, timeWithMillis } from '../text/format.ts'
@@ -21,6 +21,7 @@ import { javaQueueOrder } from '../text/javaOrder.ts'
 import { type RouteValue, routeText, routeValue } from '../text/routeText.ts'
 import { timeOrNull } from '../text/values.ts'
 import { logicalStats } from './logicalRows.ts'
+import { STORAGE, storageRows, storageText } from './retentionCommands.ts'
 import { configsOf } from './staticTopicCommands.ts'
 
 const TOPIC = { topic: required('t', 'topic name') }
@@ -102,9 +103,14 @@ export const topicList = command({
   name: 'topicList',
   description: 'Show all topics',
   example: '-n 127.0.0.1:9876',
-  options: { clusterModel: flag('c', 'with the cluster and the consumer groups of each topic') },
+  options: {
+    clusterModel: flag('c', 'with the cluster and the consumer groups of each topic'),
+    storage: flag('s', 'with the size, owed bytes, oldest message and retention of each topic')
+  },
   routedBy: () => null,
-  async *run(context, { clusterModel }) {
+  async *run(context, { clusterModel, storage }) {
+    if (storage && clusterModel) throw new UsageError('use either -c or -s')
+    if (storage) return yield* storageRows(context)
     const topics = await context.admin.nameServers.topics()
     if (!clusterModel) return yield* topics
     for (const topic of topics) {
@@ -119,9 +125,16 @@ export const topicList = command({
       })
     }
   },
-  head: ({ clusterModel }) => (clusterModel ? TOPICS.head() : ''),
-  text: row =>
-    typeof row === 'string' ? `${row}\n` : TOPICS.row(row.clusterName, row.topic, row.consumerGroup)
+  head({ clusterModel, storage }) {
+    if (storage) return STORAGE.head()
+    return clusterModel ? TOPICS.head() : ''
+  },
+  text(row) {
+    if (typeof row === 'string') return `${row}\n`
+    return 'bytes' in row
+      ? storageText(row)
+      : TOPICS.row(row.clusterName, row.topic, row.consumerGroup)
+  }
 })
 
 /** Returns the groups that any broker of the topic knows, each once. */

@@ -1,9 +1,14 @@
 import { z } from 'zod'
-import { sendMessage as send, topicCommands } from '../../admin/index.ts'
+import {
+  sendMessage as send,
+  setRetention as setReserveTime,
+  topicCommands
+} from '../../admin/index.ts'
 import { compareText } from '../../client/index.ts'
 import {
   gapsOf,
   MESSAGE_TYPE_NAMES,
+  RESERVE_TIME,
   type TopicConfig,
   TopicPerm,
   TopicSysFlag,
@@ -96,6 +101,42 @@ const [createTopic, changeTopic] = settingsActions<Settings, TopicConfig>({
   pathOf: topic => topicPath({ topic })
 })
 
+/** A hundred years. */
+const RETENTION_HOURS_MAX = 876_000
+
+const setRetention = action({
+  name: 'setRetention',
+  title: 'Set retention',
+  fields: z.object({
+    topic,
+    hours: countField('Retention in hours', 0, RETENTION_HOURS_MAX, "0 for the brokers' retention")
+  }),
+  present: async (source, query) => {
+    const [first] = await source.topicConfigs(query.of('topic'))
+    return { hours: Math.max(0, Number(first?.config.attributes.get(RESERVE_TIME) ?? 0)) }
+  },
+  effect: async ({ topic, hours }, { source, translate }) => {
+    await routeOf(source, topic)
+    return [
+      hours === 0
+        ? translate(
+            "The topic {0} gets the brokers' retention. Older messages stay only until they are consumed.",
+            topic
+          )
+        : translate(
+            'The topic {0} keeps its messages for {1} hours. Older ones expire, even if they are not consumed.',
+            topic,
+            hours
+          ),
+      await readersText(topic, { source, translate })
+    ]
+  },
+  commands: async ({ topic, hours }) => [
+    commandLine(setReserveTime, { topic, retention: hours || 'default' })
+  ],
+  next: topicPath
+})
+
 const deleteTopic = action({
   name: 'deleteTopic',
   title: 'Delete topic',
@@ -156,7 +197,13 @@ const sendMessage = action({
   next: topicPath
 })
 
-export const TOPIC_ACTIONS: readonly Action[] = [createTopic, changeTopic, deleteTopic, sendMessage]
+export const TOPIC_ACTIONS: readonly Action[] = [
+  createTopic,
+  changeTopic,
+  setRetention,
+  deleteTopic,
+  sendMessage
+]
 
 /** Names the groups that read a topic. */
 async function readersText(topic: string, { source, translate }: Scope): Promise<string> {

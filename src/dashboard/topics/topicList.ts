@@ -13,6 +13,16 @@ export const topicRow = z.object({
   kind: z.enum(TOPIC_KINDS),
   bytes: z.int().nullable().describe("size of one replica on the brokers' disks; null if unknown"),
   isEstimate: z.boolean().describe('whether `bytes` is an estimate'),
+  owedBytes: z
+    .int()
+    .nullable()
+    .describe(
+      'size of the messages that a reader has not finished, or a setting keeps; null if unknown'
+    ),
+  oldestMs: z
+    .int()
+    .nullable()
+    .describe('store time of its oldest message, ms since 1970; null if none is known'),
   messages: z.int().nullable().describe('also those in tiered storage; null if unknown'),
   isPartial: z.boolean().describe('whether `bytes` or `messages` lack a broker group'),
   lag: z.int().nullable().describe('largest lag of a consumer group; null if none is known'),
@@ -31,6 +41,8 @@ export type TopicRow = z.output<typeof topicRow>
 export const topicFigures = topicRow.pick({
   bytes: true,
   isEstimate: true,
+  owedBytes: true,
+  oldestMs: true,
   messages: true,
   isPartial: true,
   retentionMs: true
@@ -38,7 +50,9 @@ export const topicFigures = topicRow.pick({
 type TopicFigures = z.output<typeof topicFigures>
 
 export const topicTotals = z.object({
-  logBytes: z.int().describe('size of the logs of the broker groups that report it'),
+  logBytes: z
+    .int()
+    .describe('size of the logs and moved messages of the broker groups that report it'),
   kinds: z
     .array(z.object({ kind: z.enum(TOPIC_KINDS), bytes: z.int() }))
     .describe('size of all topics by kind, the largest first'),
@@ -51,6 +65,8 @@ export const TOPIC_SORTING: Sorting<TopicRow> = {
     name: row => row.name,
     kind: row => row.kind,
     bytes: row => row.bytes,
+    owedBytes: row => row.owedBytes,
+    oldestMs: row => row.oldestMs,
     messages: row => row.messages,
     lag: row => row.lag,
     retentionMs: row => (row.retentionMs === 0 ? Number.POSITIVE_INFINITY : row.retentionMs),
@@ -126,8 +142,8 @@ export async function figuresOf(
   const row = newRow(name, 'normal', (await source.unhealthy()).silent.length > 0)
   const requests = locations.map(each => source.overview(each).catch(nullOnClientError))
   for (const overview of await Promise.all(requests)) addFigures(row, overview?.topics.get(name))
-  const { bytes, isEstimate, messages, isPartial, retentionMs } = row
-  return { bytes, isEstimate, messages, isPartial, retentionMs }
+  const { bytes, isEstimate, owedBytes, oldestMs, messages, isPartial, retentionMs } = row
+  return { bytes, isEstimate, owedBytes, oldestMs, messages, isPartial, retentionMs }
 }
 
 function newRow(name: string, kind: TopicKind, isPartial: boolean): TopicRow {
@@ -136,6 +152,8 @@ function newRow(name: string, kind: TopicKind, isPartial: boolean): TopicRow {
     kind,
     bytes: null,
     isEstimate: false,
+    owedBytes: null,
+    oldestMs: null,
     messages: null,
     isPartial,
     lag: null,
@@ -151,8 +169,10 @@ function newRow(name: string, kind: TopicKind, isPartial: boolean): TopicRow {
 function addFigures(row: TopicRow, figures: TopicOverview | undefined): void {
   row.isPartial ||= figures?.bytes === undefined
   if (figures === undefined) return
-  const { bytes, isEstimate, messages, retentionMs, putTps } = figures
+  const { bytes, isEstimate, owedBytes, oldestMs, messages, retentionMs, putTps } = figures
   if (bytes !== undefined) row.bytes = bytes + (row.bytes ?? 0)
+  if (owedBytes !== undefined) row.owedBytes = owedBytes + (row.owedBytes ?? 0)
+  if (oldestMs !== undefined) row.oldestMs = Math.min(oldestMs, row.oldestMs ?? oldestMs)
   row.isEstimate ||= isEstimate
   row.messages = messages + (row.messages ?? 0)
   row.putTps += putTps

@@ -50,8 +50,10 @@ export const TOPIC_PAGES = [
       { title: 'Topic', sort: 'name', of: row => nameCell(row, view) },
       { title: 'Kind', sort: 'kind', of: ({ kind }) => view.translate(kind) },
       numberColumn('Size', sizeCell, 'bytes'),
+      numberColumn('Owed', owedCell, 'owedBytes'),
       numberColumn('Messages', row => atLeast(number(row.messages), row.isPartial), 'messages'),
       numberColumn('Largest lag', row => lagCell(row, view), 'lag'),
+      { title: 'Oldest message', sort: 'oldestMs', of: ({ oldestMs }) => time(oldestMs) },
       numberColumn('Retention', row => retention(row, view), 'retentionMs'),
       numberColumn('In/s', ({ putTps }) => putTps, 'putTps'),
       numberColumn('Queues', ({ queues }) => queues, 'queues'),
@@ -78,7 +80,7 @@ function diskUsage(
 ): Html | string {
   if (kinds.length === 0) return ''
   const rest = kinds.reduce((left, { bytes }) => left - bytes, logBytes)
-  return html`<p class="totals"><strong>${translate('Log on disk: {0}', atLeast(size(logBytes), isPartial))}</strong>
+  return html`<p class="totals"><strong>${translate('On disk: {0}', atLeast(size(logBytes), isPartial))}</strong>
 ${kinds.map(({ kind, bytes }) => html`<a href="${to('/topics', { kind })}">${translate('{0}: {2}', translate(kind), '', atLeast(size(bytes), isPartial))}</a>`)}
 ${isPartial || rest <= 0 ? '' : html`<span>${translate('not in a topic: {0}', size(rest))}</span>`}</p>`
 }
@@ -90,6 +92,10 @@ function nameCell({ name, kind, queues }: TopicRow, view: View): Html {
 
 function sizeCell({ bytes, isPartial, isEstimate }: Topic | TopicRow): string {
   return isEstimate && !isPartial ? `≈ ${size(bytes)}` : atLeast(size(bytes), isPartial)
+}
+
+function owedCell({ owedBytes, isPartial }: Topic | TopicRow): string {
+  return atLeast(size(owedBytes), isPartial)
 }
 
 function lagCell({ lag, lagGroup, isLagPartial }: TopicRow, view: View): Html {
@@ -111,6 +117,7 @@ ${
     : html`<a class="button" href="${view.to('/delayed', topic)}">${view.translate('Delayed messages')}</a>
 ${actionLink(view, 'sendMessage', 'Send a message', topic)}
 ${actionLink(view, 'changeTopic', 'Change', topic)}
+${actionLink(view, 'setRetention', 'Set retention', topic)}
 ${actionLink(view, 'deleteTopic', 'Delete', topic)}`
 }`
 }
@@ -121,6 +128,8 @@ function topicBody(topic: Topic, view: View): Html {
   return html`${definitionList([
     [translate('Kind'), translate(kind)],
     [translate('Size'), sizeCell(topic)],
+    [translate('Owed'), owedCell(topic)],
+    [translate('Oldest message'), time(topic.oldestMs)],
     [translate('Messages'), atLeast(number(topic.messages), topic.isPartial)],
     [translate('Retention'), retention(topic, view)]
   ])}

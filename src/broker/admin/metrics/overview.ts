@@ -1,27 +1,18 @@
 import { getOrInsert, PeriodicTask, withUptimeTimeout } from '../../../platform/index.ts'
-import {
-  type Backlog,
-  DLQ_PREFIX,
-  Overview,
-  popRetryTopics,
-  responseTo,
-  type TopicOverview,
-  timeToLiveMs
-} from '../../../protocol/index.ts'
+import { type Backlog, Overview, popRetryTopics, responseTo } from '../../../protocol/index.ts'
+import type { MetricFamilies } from '../../core/families.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { Handlers } from '../../core/handler.ts'
 import { Yielder } from '../../core/largeResponses.ts'
 import { StatName } from '../../core/stats/index.ts'
 import type { AdminContext } from '../context.ts'
 import { Inspection, topicsWithLag } from '../lag/index.ts'
+import { TopicStorage, WAIT_MS } from './topicStorage.ts'
 
-/** Time after which a response omits sizes and ages. They are measured for the next one, ms. */
-const WAIT_MS = 200
 /** Time for which an age stands in for that of a group which has moved since, ms. */
 const AGE_VALID_MS = 30_000
 /** Memory of an entry of `#lagging`. */
 const LAGGING_BYTES = 400
-const HOUR_MS = 3_600_000
 
 /** A group's lag in a topic. */
 interface Lagging {
@@ -37,6 +28,7 @@ interface Lagging {
 export class OverviewService implements Feature<AdminContext> {
   readonly #broker: AdminContext
   readonly #ages: PeriodicTask
+  readonly #storage: TopicStorage
   /** By `topic@group`, as of the last request. */
   #lagging = new Map<string, Lagging>()
   readonly #bytes = (): number => this.#lagging.size * LAGGING_BYTES
@@ -44,11 +36,17 @@ export class OverviewService implements Feature<AdminContext> {
 
   constructor(broker: AdminContext) {
     this.#broker = broker
+    this.#storage = new TopicStorage(broker)
     this.#ages = new PeriodicTask(broker.platform.clock, () => this.#measureAges())
   }
 
   stop(): void {
     this.#isStopped = true
+    this.#storage.stop()
+  }
+
+  metrics(families: MetricFamilies): Promise<void> {
+    return this.#storage.addMetrics(families)
   }
 
   handlers(): Handlers<AdminContext> {
@@ -70,17 +68,23 @@ export class OverviewService implements Feature<AdminContext> {
     const overview = Overview.of()
     memory.shares.caches.track(this.#bytes)
     const lagging = await this.#addBacklogs(overview, yielder)
-    await withUptimeTimeout(clock, WAIT_MS, Promise.all([store.sizes.measure(), this.#ages.run()]))
+    await withUptimeTimeout(
+      clock,
+      WAIT_MS,
+      Promise.all([this.#storage.measure(), this.#ages.run()])
+    )
     const [wallMs, nowMs] = [store.storeClock.wallMs(), clock.monotonicMs()]
     for (const [backlog, { passed, oldest }] of lagging)
       if (oldest && (oldest.passed === passed || nowMs - oldest.measuredMs < AGE_VALID_MS))
         backlog.ageMs = Math.max(0, Math.round(wallMs - oldest.sinceMs))
     for (const topic of new Set([...store.tables.topics.keys(), ...store.queues.topics()])) {
-      overview.topics.set(topic, this.#topic(topic))
+      const putTps = this.#rate(StatName.TOPIC_PUT_NUMS, topic)
+      overview.topics.set(topic, { ...this.#storage.of(topic), putTps })
       await yielder.step(1 + store.queues.queueIds(topic).length)
     }
     for (const { name, members } of consumers.groups()) overview.members.set(name, members.size)
-    overview.logBytes = store.lookups.endPosition - store.raft.log.startPosition
+    overview.logBytes =
+      store.lookups.endPosition - store.raft.log.startPosition + store.moved.fileBytes
     return overview
   }
 
@@ -129,38 +133,6 @@ export class OverviewService implements Feature<AdminContext> {
       if (Number.isFinite(sinceMs))
         lagging.oldest = { passed, sinceMs, measuredMs: platform.clock.monotonicMs() }
     }
-  }
-
-  #topic(topic: string): TopicOverview {
-    const { queues, sizes, tables } = this.#broker.store
-    const { compacted } = tables
-    const size = sizes.of(topic)
-    const row: TopicOverview = {
-      bytes: size?.bytes,
-      isEstimate: size?.isEstimate === true,
-      messages: queues.countInTopic(topic),
-      retentionMs: this.#retentionMs(topic),
-      putTps: this.#rate(StatName.TOPIC_PUT_NUMS, topic)
-    }
-    if (!compacted.has(topic) || size === null || size.messages === row.messages) return row
-    // Relocated values are in no queue, and only the sum of all last values is known.
-    row.bytes = Math.max(size.bytes, compacted.usage.of(topic))
-    row.messages = Math.max(size.messages, compacted.keysOf(topic))
-    row.isEstimate = true
-    return row
-  }
-
-  /** Returns the age at which the topic's messages are deleted or expire; 0 if they never do. */
-  #retentionMs(topic: string): number {
-    const { config, store, topics } = this.#broker
-    const { fileReservedTime, tieredStoreFileReservedTime, deadLetterReservedTime } = config.values
-    if (store.tables.compacted.has(topic)) return 0
-    const liveMs = timeToLiveMs(topics.find(topic))
-    const logMs =
-      HOUR_MS * (store.tables.tiered.isOn ? tieredStoreFileReservedTime : fileReservedTime)
-    if (logMs === 0) return liveMs
-    if (!topic.startsWith(DLQ_PREFIX)) return Math.min(liveMs || logMs, logMs)
-    return liveMs || deadLetterReservedTime * HOUR_MS
   }
 
   #rate(name: StatName, key: string): number {

@@ -17,7 +17,12 @@ export async function stateMetrics(broker: CoreContext, families: MetricFamilies
     families.gauge(`rocketmq_storage_${name}`, help, [[ON_DISK, value]])
   ofDisk('size_bytes', 'Used space of the disk that contains the store', totalBytes - freeBytes)
   families.gauge('ledgermq_disk_bytes', 'Size of the disk that contains the store', totalBytes)
-  const { pendingBytes } = store
+  const { moved, pendingBytes } = store
+  families.gauge('ledgermq_moved_bytes', 'Size of the files of moved messages', moved.fileBytes)
+  families.counter('ledgermq_moved_written_bytes_total', 'Bytes written to those files', [
+    [{ cause: 'move' }, moved.movedBytes],
+    [{ cause: 'rewrite' }, moved.rewrittenBytes]
+  ])
   ofDisk(
     'flush_behind_bytes',
     'Bytes of the log that are not yet durable on a quorum',

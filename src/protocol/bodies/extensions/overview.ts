@@ -2,12 +2,16 @@ import { bean } from '../../json/bean.ts'
 import { boolean, double, integer, mapOf, type Of, optional } from '../../json/schema.ts'
 
 const topicOverview = bean('TopicOverview', {
-  /** Size of its messages in the local log; absent until it is measured. */
+  /** Size of its messages on the disk; absent until it is measured. */
   bytes: optional(integer()),
   /** Whether `bytes` is extrapolated. */
   isEstimate: boolean(),
   /** Messages that can be read, also from tiered storage. */
   messages: integer(),
+  /** Size of its owed messages; absent on a follower, and until it is measured. */
+  owedBytes: optional(integer()),
+  /** Store time of its oldest message; absent without one, and until it is measured. */
+  oldestMs: optional(integer()),
   /** 0: no limit. */
   retentionMs: integer(),
   /** Messages stored per second, over the last minute. */
@@ -32,7 +36,7 @@ export type Backlog = Of<typeof backlog>
  * @internal
  */
 export const Overview = bean('Overview', {
-  /** Size of the local log. */
+  /** Size of the local log and of the moved messages. */
   logBytes: integer(),
   topics: mapOf(topicOverview),
   /** By group, then by topic. */
