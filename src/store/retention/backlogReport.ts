@@ -85,8 +85,9 @@ export function backlogsText(
 }
 
 /**
- * Reports on a group that moves messages, where each debt occupies only its own bytes. `pinnedBytes`
- * is the space of the messages that stay in the log, such as timers, which no debt can have.
+ * Reports on a group that moves messages, where each debt occupies only its own bytes.
+ * `pinnedBytes` is the space of the messages that stay in the log, such as timers, which no debt
+ * can have.
  */
 export function reportOfTopics(
   topics: readonly TopicFacts[],

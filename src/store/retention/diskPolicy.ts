@@ -18,8 +18,8 @@ export const ENDED_RELEASES = new ValueMap('endedReleases', TEXT_VALUES)
 
 export interface PolicySettings {
   /**
-   * [cleanFileForciblyEnable] null unless the operator has set it. With false, all unexpired messages
-   * are owed. With true, none are: the oldest segments go, as in RocketMQ.
+   * [cleanFileForciblyEnable] null unless the operator has set it. With false, all unexpired
+   * messages are owed. With true, none are: the oldest segments go, as in RocketMQ.
    */
   cleanFileForcibly: boolean | null
   /**

@@ -1,4 +1,4 @@
-/** What each topic stores, for the overview and the metrics. It is measured on demand, and cached. */
+/** What each topic stores, for the overview and the metrics. It is measured on demand. */
 import { PeriodicTask, withUptimeTimeout } from '../../../platform/index.ts'
 import {
   DLQ_PREFIX,
@@ -8,7 +8,9 @@ import {
 } from '../../../protocol/index.ts'
 import type { MetricFamilies, Values } from '../../core/families.ts'
 import { Yielder } from '../../core/largeResponses.ts'
-import type { AdminContext } from '../context.ts'
+import type { MetadataContext } from '../../metadata/context.ts'
+
+type Needs = Pick<MetadataContext, 'config' | 'platform' | 'store' | 'term' | 'topics'>
 
 const HOUR_MS = 3_600_000
 /** Time after which a caller continues with the previous figures, ms. */
@@ -32,7 +34,7 @@ interface Measured {
 }
 
 export class TopicStorage {
-  readonly #broker: AdminContext
+  readonly #broker: Needs
   readonly #task: PeriodicTask
   #measured = new Map<string, Measured>()
   #memoryBytes = 0
@@ -41,7 +43,7 @@ export class TopicStorage {
   #dueMs = 0
   #isStopped: boolean = false
 
-  constructor(broker: AdminContext) {
+  constructor(broker: Needs) {
     this.#broker = broker
     this.#task = new PeriodicTask(broker.platform.clock, () => this.#measureAll())
   }

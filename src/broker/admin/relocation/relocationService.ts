@@ -16,8 +16,8 @@ type Needs = Pick<CoreContext, 'platform' | 'logger' | 'store' | 'term'>
  */
 const PINNED_RATIO_MAX = 0.5
 /**
- * The same while moved messages leave the log only a small part of the disk. It then has no space to
- * grow to twice the size of the pinned messages.
+ * The same while moved messages leave the log only a small part of the disk. It then has no space
+ * to grow to twice the size of the pinned messages.
  */
 const CROWDED_RATIO_MAX = 7 / 8
 

@@ -7,8 +7,8 @@
 export const PROTECTED_ATTRIBUTE = 'backlog.protected'
 /**
  * The topics whose backlog is not owed, separated by semicolons. The group's settings are the same
- * in all broker groups, but a release ends in each at its own time. So an entry stays, and a further
- * one, `topic@time`, distinguishes a new release from one that has ended.
+ * in all broker groups, but a release ends in each at its own time. So an entry stays, and a
+ * further one, `topic@time`, distinguishes a new release from one that has ended.
  */
 export const RELEASED_ATTRIBUTE = 'backlog.released.topics'
 

@@ -1,8 +1,8 @@
 /**
  * Keeps one account from filling the disk for all, even without quotas, in a group that cannot move
- * messages (`Retention.canMove`). There, everything from the oldest backlog on must fit on the disk.
- * The accounts that store the most are rejected before that space runs out. Other groups reject the
- * topic with the largest backlog instead.
+ * messages (`Retention.canMove`). There, everything from the oldest backlog on must fit on the
+ * disk. The accounts that store the most are rejected before that space runs out. Other groups
+ * reject the topic with the largest backlog instead.
  */
 import type { Clock } from '../../../../platform/index.ts'
 import type { Store } from '../../../../store/index.ts'
