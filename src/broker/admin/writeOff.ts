@@ -1,4 +1,4 @@
-/** Writes off applied entries (R-D15) and moved messages (R-S7) that no member can read any more. */
+/** Writes off applied entries (R-D15) and moved messages (R-S7) that no member can read. */
 
 import { getOrInsert, reasonOf } from '../../platform/index.ts'
 import { compareText, RequestCode, ResponseCode, requestOf } from '../../protocol/index.ts'

@@ -81,7 +81,7 @@ async function copiesOf(host: MovedWriteOffHost, segment: SegmentRange): Promise
   return copies
 }
 
-/** Resolves to null if the member has no file. Rejects, like the copy's reads, if that is unknown. */
+/** Resolves to null if the member has no file. Rejects, as its reads do, if that is unknown. */
 async function copyAt(
   { node }: MovedWriteOffHost,
   id: string,
