@@ -285,7 +285,7 @@ export const ownKeys = {
     booleanKey(
       false,
       'now',
-      'Protect all consumer groups: full disks reject sends instead of deleting their backlogs (docs/operating/raft.md#protect-a-consumer-group).'
+      'Protect all consumer groups: none counts as having left, so full disks delete no backlog (docs/operating/retention.md).'
     )
   ),
   maxCompactedBytes: longKey(

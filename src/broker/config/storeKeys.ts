@@ -45,7 +45,7 @@ export const storeKeys = {
   fileReservedTime: intKey(
     72,
     'now',
-    'Retention: age at which a segment may be deleted, hours; 0 only with objectStoreBucket.',
+    'Retention of topics without a reserve.time, hours; 0 only with objectStoreBucket.',
     1,
     876_000
   ),
@@ -57,7 +57,7 @@ export const storeKeys = {
   diskSpaceCleanForciblyRatio: intKey(
     85,
     'now',
-    'Disk usage above which segments are deleted early, as far as cleanFileForciblyEnable allows, percent; clamped to 30 to 98. With both defaults, the files that preceded the store do not count while 6 GiB are free.'
+    'Disk usage above which messages are deleted early, as far as cleanFileForciblyEnable allows, percent; clamped to 30 to 98. With both defaults, the files that preceded the store do not count while 6 GiB are free.'
   ),
   diskSpaceWarningLevelRatio: intKey(
     90,
@@ -67,7 +67,7 @@ export const storeKeys = {
   cleanFileForciblyEnable: stringKey(
     '',
     'now',
-    'Empty: a full disk deletes the oldest segments. false: it deletes only expired ones, and rejects sends. true: like empty, and dead letters and unprotected backlogs also expire like all messages, as in RocketMQ.'
+    'Empty: a full disk deletes only messages that are not owed (docs/operating/retention.md). false: it deletes only expired ones. true: nothing is owed, and the oldest segments go, as in RocketMQ.'
   ),
   maxMessageSize: intKey(4_194_304, 'now', 'Largest body, bytes.', 1, 16_000_000),
   maxTransferBytesOnMessageInMemory: intKey(

@@ -1,6 +1,6 @@
 /**
  * The attributes of a consumer group that decide whether retention may delete its backlog
- * (docs/operating/raft.md#protect-a-consumer-group).
+ * (docs/operating/retention.md#release-or-protect-a-backlog).
  */
 
 /** `true` or `false`. Without it, `protectUnconsumedMessages` decides. */
