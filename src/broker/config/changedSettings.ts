@@ -7,7 +7,7 @@
  * on a host, where both edit one file.
  */
 import { join } from 'node:path'
-import type { Disk } from '../../platform/index.ts'
+import { type Disk, readText } from '../../platform/index.ts'
 import { ConfigError } from '../../protocol/index.ts'
 import { isClusterKey } from './table.ts'
 
@@ -71,7 +71,7 @@ export class ChangedSettings {
 
   async #read(): Promise<[string, Change][]> {
     if (!(await this.#disk.exists(this.path))) return []
-    const text = String(await this.#disk.readFile(this.path))
+    const text = await readText(this.#disk, this.path)
     try {
       const stored = Object.entries<Change>(JSON.parse(text))
       if (stored.every(([, { value }]) => typeof value === 'string')) return stored

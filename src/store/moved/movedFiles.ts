@@ -48,7 +48,7 @@ export class MovedFiles {
     this.#handles = new FileCache(disk, OPEN_FILES_MAX)
   }
 
-  /** In log order. */
+  /** In log order. The list changes in place. */
   get all(): readonly MovedFile[] {
     return this.#files
   }

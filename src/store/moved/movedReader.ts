@@ -37,6 +37,8 @@ interface Cached {
 export class MovedReader {
   /** Memory of the cache. */
   memoryBytes = 0
+  /** See `MovedFiles.all`. */
+  readonly files: readonly MovedFile[]
   readonly #host: MovedReaderHost
   readonly #limitBytes: number
   readonly #messages = new CachedMessages()
@@ -48,6 +50,7 @@ export class MovedReader {
 
   constructor(host: MovedReaderHost) {
     this.#host = host
+    this.files = host.movedFiles.all
     this.#limitBytes = bufferLimit(host.memory, 'movedCache')
   }
 

@@ -537,6 +537,8 @@ export class Lookups {
   #movedFrom(topic: string): number {
     const { kept, compacted } = this.#host.tables
     if (kept.segments.length === 0 || compacted.has(topic)) return Number.POSITIVE_INFINITY
+    // A marker is also kept with the message after it, whatever the markers' own start.
+    if (topic === MARKERS_TOPIC) return 0
     // The files may still have older ones, but not on every member.
     const start = Math.min(kept.topicStart(topic), kept.startOf(LIGHT_QUEUES, 0))
     return Math.max(start, this.#startOf(topic))
@@ -562,10 +564,9 @@ export class Lookups {
     const endPosition = Math.min(this.endPosition, query.beforePosition ?? Number.POSITIVE_INFINITY)
     let max = query.maxMessages + CANDIDATES_EXTRA
     const movedFrom = this.#movedFrom(query.topic)
-    const search = (): Promise<number[]> =>
-      candidates.search(index, max, fromPosition, endPosition, movedFrom)
-    const lacksMoved = this.#lacksMovedKeys(query.topic, query.beginTimestamp ?? 0)
-    const positions = await search()
+    const lacksMoved =
+      movedFrom < endPosition && this.#lacksMovedKeys(query.topic, query.beginTimestamp ?? 0)
+    const positions = await candidates.search(index, max, fromPosition, endPosition, movedFrom)
     const messages: Buffer[] = []
     const { visit = (message: Buffer) => messages.push(message) } = query
     const bytesMax = query.visit === undefined ? QUERY_BYTES_MAX : VISIT_BYTES_MAX
@@ -581,7 +582,14 @@ export class Lookups {
       if (isCut) break
       if (at === positions.length - 1 && at >= max - 1) {
         max *= 4
-        for (const older of await search()) if (older < position) positions.push(older)
+        for (const older of await candidates.search(
+          index,
+          max,
+          fromPosition,
+          endPosition,
+          movedFrom
+        ))
+          if (older < position) positions.push(older)
       }
       if (whole.isRemote(position)) whole.prefetch(positions.slice(at), 'lookUp')
       else if (at % PRELOAD_MESSAGES === 0 && positions.length > 1)
@@ -605,7 +613,8 @@ export class Lookups {
       // A visitor returns false for a message that is not to count for `maxMessages`.
       if (visit(message) !== false) count += 1
     }
-    const isUnindexed = lacksMoved || (includeTiered && this.#lacksStoredKeys(query))
+    const isUnindexed =
+      lacksMoved || (includeTiered && tables.tiered.isOn && this.#lacksStoredKeys(query))
     if (isUnindexed && count < query.maxMessages) incomplete ??= NOT_INDEXED
     const result: KeyQueryResult = {
       messages: messages.reverse(),
@@ -621,7 +630,6 @@ export class Lookups {
   /** Whether selected messages in tiered storage may be missing from the key index. */
   #lacksStoredKeys({ beginTimestamp = 0 }: KeySelection): boolean {
     const { whole, tables } = this.#host
-    if (!tables.tiered.isOn) return false
     const [from] = tables.tiered.rangeOfTime(tables.trim.position, beginTimestamp)
     return whole.isRemote(from) && from < whole.indexedPosition
   }

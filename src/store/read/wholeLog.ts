@@ -98,13 +98,16 @@ export class WholeLog implements MessageLog {
 
   /** Whether only a file of moved messages can have this position. */
   isMoved(position: number): boolean {
-    const { log, moved } = this.#host
+    const { tables, log, moved } = this.#host
+    // Each read of a message passes here, and most stores have never moved one.
+    if (tables.kept.segments.length === 0 && moved.files.length === 0) return false
     return position < log().startPosition && moved.segmentAt(position) !== undefined
   }
 
   /** Whether the position is before the local log, but may still be readable. */
   isOutside(position: number): boolean {
-    return this.isRemote(position) || this.isMoved(position)
+    const { tables, log } = this.#host
+    return tables.tiered.isOn ? position < log().startPosition : this.isMoved(position)
   }
 
   /** Like `keptFrom`, but also skips a range that is written off. */
@@ -117,7 +120,8 @@ export class WholeLog implements MessageLog {
    * a message counts as deleted only after a read has missed it.
    */
   keptFrom(position: number): number {
-    const { tables, moved } = this.#host
+    const { tables, log, moved } = this.#host
+    if (position >= log().startPosition) return position
     if (this.isMoved(position)) return moved.isAbsent(position) ? position + 1 : position
     const { segments } = tables.kept
     const next = segments[firstEndingAfter(segments, position)]?.first ?? Number.POSITIVE_INFINITY

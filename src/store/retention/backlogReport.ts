@@ -114,9 +114,9 @@ export function reportOfTopics(
       outlooks.set(firm, [headroom.get(topic)!, owed / ageOf(firm, extent)])
     if (left !== undefined && isLarge(departed))
       outlooks.set(left, [freeBytes, departed / ageOf(left, extent)])
-    const isHalf = owed + departed >= capacityBytes * BACKLOG_FRACTION
+    const isLargePart = owed + departed >= capacityBytes * BACKLOG_FRACTION
     for (const debt of byAge)
-      if (isOfReader(debt) && (debt.position < expiredEnd || (isHalf && debt === byAge[0])))
+      if (isOfReader(debt) && (debt.position < expiredEnd || (isLargePart && debt === byAge[0])))
         holding.push(debt)
   }
   const largest = topics.toSorted((a, b) => b.owed - a.owed).find(t => rejected.has(t.topic))

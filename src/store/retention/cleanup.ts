@@ -11,6 +11,7 @@ import type { SegmentInfo } from '../../raft/index.ts'
 import type { Debt } from './debts.ts'
 import { chooseSacrifices, type Sacrifice } from './decision.ts'
 import { Plan, type PlanContext } from './plan.ts'
+import type { Survey } from './survey.ts'
 import type { TrimLimits } from './trimLimits.ts'
 
 /** Maximum number of segments deleted in one pass, as in RocketMQ, unless the disk needs more. */
@@ -75,11 +76,23 @@ export async function planCleanup(context: CleanupContext): Promise<Cleanup> {
   return { plan, cut, start: limits.startBefore(Math.min(target, pinned)), target }
 }
 
+/** Returns the messages in flight that are relocated instead of moved. */
+export function straysOf(
+  { debts, topics }: Survey,
+  canMove: boolean,
+  endPosition: number,
+  nearBytes: number
+): Debt[] {
+  const movable = new Set(canMove ? topics.map(({ topic }) => topic) : [])
+  const unmovable = debts.filter(({ kind, topic }) => kind === 'inFlight' && !movable.has(topic))
+  return [...unmovable, ...strayPops(debts, endPosition, nearBytes)]
+}
+
 /**
- * Returns the popped messages that are to be relocated. As a debt, one job that runs for hours would
+ * Returns the popped messages that are far behind. As a debt, one job that runs for hours would
  * keep all later messages of its queue. Those near their group's backlog are moved with it.
  */
-export function strayPops(debts: readonly Debt[], endPosition: number, nearBytes: number): Debt[] {
+function strayPops(debts: readonly Debt[], endPosition: number, nearBytes: number): Debt[] {
   const keyOf = ({ topic, queueId, group }: Debt): string => `${topic} ${queueId} ${group}`
   const backlogs = new Map<string, number>()
   for (const debt of debts) if (debt.kind === 'group') backlogs.set(keyOf(debt), debt.position)

@@ -51,7 +51,7 @@ export class Proposals {
    * throws if the plan is stale. Resolves to whether there was anything to do, and rejects like
    * `execute`.
    */
-  async carryOut(
+  async propose(
     outcome: Outcome,
     segments: readonly SegmentInfo[],
     mayWrite: () => void

@@ -33,7 +33,7 @@ import {
   reportOfLog,
   reportOfTopics
 } from './backlogReport.ts'
-import { planCleanup, strayPops } from './cleanup.ts'
+import { planCleanup, straysOf } from './cleanup.ts'
 import { type Debt, oldestByReader, readersDebts } from './debts.ts'
 import { keepsUnfinished, type PolicySettings, protectionOf } from './diskPolicy.ts'
 import { DiskUsage, type DiskUsageHost, type DiskUsageSettings } from './diskUsage.ts'
@@ -522,7 +522,7 @@ export class Retention {
     if (canMove) this.backlogs = reportOfTopics(survey.topics, extent, pinnedBytes)
     else if (!isTiered) this.backlogs = reportOfLog(survey.debts, extent)
     const logStart = tables.keptFrom(0)
-    const strays = this.#strayPops(survey)
+    const strays = straysOf(survey, canMove, host.appliedPosition(), segmentBytes)
     const pinned = await this.#firstPinned(limits.segments, strays)
     const { plan, cut, start, target } = await planCleanup({
       ...{ clock, survey, logStart, expiredEnd, canMove, neededBytes, segmentBytes, pinned },
@@ -537,7 +537,7 @@ export class Retention {
     if (!isTiered) this.isPinned = position < target
     if (position < target) limits.requestRelocation(pinned, target)
     // A moved message that is still in flight makes all later ones of its queue count as owed.
-    else if ((neededBytes > 0 || this.#isFilling) && strays.some(pop => pop.position < logStart))
+    else if ((neededBytes > 0 || this.#isFilling) && strays.some(debt => debt.position < logStart))
       host.pinned(logStart)
     const outcome = await plan.outcome(Math.min(cut, position), position)
     invariant(canMove || outcome.movedFrom >= position, 'a group that cannot move keeps its log')
@@ -547,7 +547,7 @@ export class Retention {
       const fields = { index: start.firstIndex, position, forced, percent: diskUsage.usedPercent }
       logger.info('Deleting old segments of the log', fields)
     }
-    return await this.#proposals.carryOut(outcome, segments, () => {
+    return await this.#proposals.propose(outcome, segments, () => {
       // Another leader may have changed the starts meanwhile.
       if (node().term !== term) throw new NotLeaderError(node().leaderId)
     })
@@ -590,25 +590,16 @@ export class Retention {
     }
   }
 
-  /** Returns the popped messages that are relocated instead of moved. */
-  #strayPops({ debts }: Survey): Debt[] {
-    const { tables, segmentBytes, appliedPosition } = this.#host
-    const popped = debts.filter(({ kind }) => kind === 'inFlight')
-    if (!this.canMove) return popped
-    const ofLastValues = popped.filter(({ topic }) => tables.compacted.has(topic))
-    return [...ofLastValues, ...strayPops(debts, appliedPosition(), segmentBytes)]
-  }
-
   /**
    * Returns the position of the first message that must be relocated before its segment goes. Even
    * a full disk does not justify its deletion: it was accepted, and no other copy exists.
    */
-  async #firstPinned(segments: readonly SegmentInfo[], popped: readonly Debt[]): Promise<number> {
+  async #firstPinned(segments: readonly SegmentInfo[], strays: readonly Debt[]): Promise<number> {
     const { tables } = this.#host
     const log = this.#tableLog(segments)
     let position = Number.POSITIVE_INFINITY
-    for (const pop of popped)
-      if (pop.position >= tables.trim.position) position = Math.min(position, pop.position)
+    for (const stray of strays)
+      if (stray.position >= tables.trim.position) position = Math.min(position, stray.position)
     for (const table of this.#tables)
       position = Math.min(position, (await table.pinned?.(tables, log)) ?? position)
     return position
