@@ -1,7 +1,8 @@
 /**
- * Which messages before the log's start are kept. Before a member deletes a listed segment, it moves
- * these into a file of their own (moved/movedFile.ts), where they keep their positions. The log
- * has only the decision, as values. The leader writes them before the trim that they apply to.
+ * Records which messages before the log's start are kept. Before a member deletes a listed segment,
+ * it moves these into a file of their own (moved/movedFile.ts), where they keep their positions.
+ * The log has only the decision, as values. The leader writes them before the trim that they apply
+ * to.
  */
 import { partitionPoint } from '../../platform/index.ts'
 import { liteTopicOf } from '../../protocol/index.ts'

@@ -1,6 +1,6 @@
 /** The files of moved messages on this member's disk. */
 import { dirname, join } from 'node:path'
-import { type Disk, type DiskFile, KeyedMutex, type Logger, Mutex } from '../../platform/index.ts'
+import { type Disk, type DiskFile, type Logger, Mutex } from '../../platform/index.ts'
 import { MOVED_NAME } from '../../raft/index.ts'
 import { firstEndingAfter, rangeAt, type SegmentRange } from '../metadata/moved.ts'
 import { FileCache } from '../queues/fileCache.ts'
@@ -35,7 +35,8 @@ export class MovedFiles {
   /** Held while a name refers to another file than `#files` says. */
   readonly #renaming = new Mutex()
   /** By first position. A repair and a rewrite would share their unfinished file. */
-  readonly #writing = new KeyedMutex<number>()
+  /** Numbers the unfinished files, because a repair and a move may write one segment at once. */
+  #writes = 0
   readonly #files: MovedFile[] = []
   readonly #damaged = new WeakSet<MovedFile>()
   #isFrozen = false
@@ -129,16 +130,12 @@ export class MovedFiles {
 
   /**
    * Creates or replaces the file of a segment, durably. `fill` writes its bytes; if that rejects,
-   * the old file stays. Calls for one segment run one after another.
+   * the old file stays. Of concurrent calls for one segment, the last to finish wins.
    */
-  write(segment: SegmentRange, fill: (file: DiskFile) => Promise<void>): Promise<MovedFile> {
-    return this.#writing.run(segment.first, () => this.#write(segment, fill))
-  }
-
-  async #write(segment: SegmentRange, fill: (file: DiskFile) => Promise<void>): Promise<MovedFile> {
+  async write(segment: SegmentRange, fill: (file: DiskFile) => Promise<void>): Promise<MovedFile> {
     const disk = this.#disk
     const path = this.#pathOf(segment)
-    const unfinished = path + UNFINISHED
+    const unfinished = `${path}.${++this.#writes}${UNFINISHED}`
     await disk.makeDirectory(this.#directory)
     await disk.syncDirectory(dirname(this.#directory))
     try {

@@ -94,8 +94,8 @@ export class QueueSizes {
   }
 
   /**
-   * Estimates the bytes of the units [from, to) by the mean size in each chunk. Returns null if none
-   * of the queue's units is measured.
+   * Estimates the bytes of the units [from, to) by the mean size in each chunk. Returns null if
+   * none of the queue's units is measured.
    */
   between(
     { topic, queueId }: Pick<ConsumeQueue, 'topic' | 'queueId'>,

@@ -193,7 +193,7 @@ export class WholeLog implements MessageLog {
     return splitChunks(await this.read(ranges, { ...options, holdsChunks: false }), ranges.lengths)
   }
 
-  /** Reads with its whole entry, or from outside the log. Only the first range waits for a repair. */
+  /** Reads with its whole entry, or from outside the log. Only a first range awaits a repair. */
   #readOne(
     position: number,
     length: number,

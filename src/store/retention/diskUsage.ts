@@ -74,8 +74,8 @@ export class DiskUsage {
   /** Bytes of other programs that push the disk beyond `diskForcePercent`; 0 if none do. */
   foreignBytes = 0
   /**
-   * Position at which the log must start to fit on this disk; 0 if it fits. The moved messages count
-   * as if they directly preceded the log, so a report stays true while the leader frees either.
+   * Position at which the log must start to fit on this disk; 0 if it fits. The moved messages
+   * count as if they directly preceded the log, so a report stays true while either is freed.
    */
   trimTo = 0
   /**

@@ -67,6 +67,16 @@ export interface LossStats {
   readonly topics: readonly Omit<Loss, 'cause'>[]
 }
 
+/** What a write-off would do. */
+export interface WriteOffPlan {
+  readonly command: Command
+  /** All lost messages by topic, consumed or not. */
+  readonly messages: ReadonlyMap<string, number>
+  readonly losses: readonly Loss[]
+  /** Topics whose counts are incomplete, because their queues have lost files too. */
+  readonly uncounted: ReadonlySet<string>
+}
+
 export interface LossesHost {
   readonly logger: Logger
   readonly tables: Tables

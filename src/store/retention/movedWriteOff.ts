@@ -14,9 +14,8 @@ import type { Lookups } from '../read/lookups.ts'
 import type { ReadableQueues } from '../read/readableQueues.ts'
 import type { MovedRepair } from '../repair/movedRepair.ts'
 import { belongsToQueue, type StoredMessageView } from '../storedMessageView.ts'
-import type { Loss } from './losses.ts'
+import type { Loss, WriteOffPlan } from './losses.ts'
 import type { Mover } from './mover.ts'
-import type { WriteOffPlan } from './writeOffs.ts'
 
 export interface MovedWriteOffHost extends StoreContext {
   readonly readable: ReadableQueues

@@ -102,7 +102,7 @@ export class Plan {
 
   #from(facts: QueueFacts, cut: number): number {
     const { topic, start, expiredEnd } = facts
-    // Only whole files go, or a consumer that drains a backlog would cause several rewrites of each.
+    // Only whole files go, or a consumer that drains a backlog would cause many rewrites of each.
     if (this.#sacrifices === null)
       return Math.max(start, rangeAt(this.#context.moved, expiredEnd)?.first ?? expiredEnd)
     // The size of such messages is unknown, so they could not be chosen as the largest.
@@ -131,7 +131,7 @@ export class Plan {
   }
 }
 
-/** The debts of lite topics apply to all queues of their parent, so any of those has their range. */
+/** The debts of lite topics apply to all queues of their parent, so any of those has the range. */
 function rangeOf(
   ranges: ReadonlyMap<string, TrimRange>,
   name: string,

@@ -285,12 +285,12 @@ export class Retention {
 
   /** Runs a pass soon: the log has reached `checkPosition`, or this member has begun to lead. */
   check(): void {
-    this.#scheduleCheck()
+    this.#setCheckPosition()
     if (this.#isFilling) this.#cleanDueMs = 0
     this.#host.clock.atTickEnd(() => this.#timer !== null && this.#tick())
   }
 
-  #scheduleCheck(): void {
+  #setCheckPosition(): void {
     const { logCapacityBytes } = this.diskUsage
     const bytes = logCapacityBytes > 0 ? logCapacityBytes : Number.POSITIVE_INFINITY
     this.checkPosition = this.#host.appliedPosition() + bytes * GROWTH_FRACTION
@@ -381,7 +381,7 @@ export class Retention {
     this.#checking = this.diskUsage.check(true)
     await this.#checking
     const { neededBytes, isLowOnSpace } = this.diskUsage
-    this.#scheduleCheck()
+    this.#setCheckPosition()
     const nowMs = clock.monotonicMs()
     // A rejected topic is accepted again as soon as its consumers have made space.
     const isUrgent = neededBytes > 0 || isLowOnSpace || this.backlogs.rejected.size > 0

@@ -208,8 +208,8 @@ export class Survey {
 
   /**
    * Moves the marks to the end of a file in which all messages of the queue have expired. A topic's
-   * `reserve.time` ends at its last expired message, and only whole files are deleted. The last file
-   * of a topic that gets no more messages would otherwise stay.
+   * `reserve.time` ends at its last expired message, and only whole files are deleted. The last
+   * file of a topic that gets no more messages would otherwise stay.
    */
   async #pastExpiredFile(facts: QueueFacts): Promise<QueueFacts> {
     const { start, expiredEnd, idleEnd, owedFrom } = facts

@@ -13,7 +13,7 @@ import { NO_BUCKET } from '../read/wholeLog.ts'
 import type { Command } from '../tables/commands.ts'
 import type { TieredStore } from '../tieredService.ts'
 import { putWrittenOff, type WrittenOff, writtenOff, writtenOffAt } from '../values/writtenOff.ts'
-import type { Loss } from './losses.ts'
+import type { Loss, WriteOffPlan } from './losses.ts'
 import { type MovedWriteOffHost, UnknownCopyError, writeOffMoved } from './movedWriteOff.ts'
 import { type CountingHost, lossesOfTrim } from './unconsumed.ts'
 
@@ -24,15 +24,6 @@ const RETRY_MS = 30_000
 export interface WriteOffsHost extends MovedWriteOffHost, CountingHost {
   readonly checkpoints: Checkpoints
   readonly tiered: TieredStore | null
-}
-
-export interface WriteOffPlan {
-  readonly command: Command
-  /** All lost messages by topic, consumed or not. */
-  readonly messages: ReadonlyMap<string, number>
-  readonly losses: readonly Loss[]
-  /** Topics whose counts are incomplete, because their queues have lost files too. */
-  readonly uncounted: ReadonlySet<string>
 }
 
 export class WriteOffs {

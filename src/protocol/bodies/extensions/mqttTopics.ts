@@ -5,9 +5,6 @@ import { GatewayTopic, isForbiddenForSending, isSystemTopic, topicProblem } from
 
 const GATEWAY_TOPIC: string = GatewayTopic.MQTT
 const LIGHT_QUEUE_PREFIX = '%LMQ%'
-const KNOWN_MAX = 10_000
-/** RocketMQ topics by first level. */
-const known = new Map<string, string>()
 /** The last lookup: messages in a row mostly share their first level. */
 let lastFirst = GATEWAY_TOPIC
 let lastRocketTopic = GATEWAY_TOPIC
@@ -23,17 +20,12 @@ export function rocketTopicOf(topic: string): string {
 }
 
 function rocketTopicOfLevel(first: string): string {
-  const found = known.get(first)
-  if (found !== undefined) return found
   const isName =
     topicProblem(first) === null &&
     !/[%|]/.test(first) &&
     !isSystemTopic(first) &&
     !isForbiddenForSending(first)
-  const rocketTopic = isName ? first : GATEWAY_TOPIC
-  if (known.size >= KNOWN_MAX) known.clear()
-  known.set(first, rocketTopic)
-  return rocketTopic
+  return isName ? first : GATEWAY_TOPIC
 }
 
 /** Returns the number that chooses the broker group and queue of an MQTT topic; not negative. */
