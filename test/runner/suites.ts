@@ -100,6 +100,8 @@ const SIMULATIONS: Suite[] = [
       commit(0.5, '--seeds 1..2 --with bucket --first'),
       commit(0.25, '--seeds 33..33 --with bucket --first'),
       commit(0.5, '--seeds 1..1 --with scaling'),
+      commit(0.5, '--seeds 2..2 --with backlogs'),
+      night(8, '--seeds 3..24 --with backlogs'),
       // Healthy clusters with default settings.
       commit(0.5, '--seeds 3000000001..3000000003'),
       night(8, '--seeds 3000000004..3000000060'),

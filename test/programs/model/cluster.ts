@@ -1,11 +1,12 @@
 import { type Broker, LiveConfig, openBroker } from '../../../src/broker/index.ts'
 import { NameServer, NamesrvConfig } from '../../../src/namesrv/index.ts'
-import type { Clock, Platform } from '../../../src/platform/index.ts'
+import type { Platform } from '../../../src/platform/index.ts'
 import { openRaft } from '../../../src/raft/index.ts'
 import type { SeededRandom } from '../../helpers/seededRandom.ts'
 import { Availability } from '../sim/availability/checker.ts'
 import { DISK_BYTES, type Host } from '../sim/availability/host.ts'
-import { Machine, type SimProcess } from '../sim/machine.ts'
+import { Machine, moveCounts, type SimProcess } from '../sim/machine.ts'
+import { duringNextMove, movedPaths } from '../sim/movedFiles.ts'
 import { hostNameOf, SimNetwork } from '../sim/network.ts'
 import { Scheduler } from '../sim/scheduler.ts'
 import { LogRecorder } from '../sim/simLogger.ts'
@@ -18,6 +19,7 @@ export const SEGMENT_BYTES = 65_536
 /** How long a killed broker stays down, ms. Its group elects another leader meanwhile. */
 const DOWN_MS = 2_500
 const POLL_MS = 50
+const MOVE_MS = 10_000
 export const SENDS_PER_SECOND = 10
 
 /** The only account of a cluster with access control. */
@@ -45,7 +47,7 @@ const MODEL_SETTINGS = {
   deleteWhen: '20'
 }
 
-export type Restart = 'stop' | 'kill' | 'recreate'
+export type Restart = 'stop' | 'kill' | 'recreate' | 'powerLoss' | 'damage'
 
 export interface Layout {
   /** Members of the first broker group. */
@@ -58,6 +60,8 @@ export interface Layout {
   readonly hasHostNames?: boolean
   /** Whether retention has its defaults, and deletes only because the disks are small. */
   readonly hasDefaults?: boolean
+  /** Whether the workload of sim/backlogs wraps the disks. It needs `hasDefaults` and one group. */
+  readonly hasBacklogs?: boolean
   /** Settings of the brokers, instead of the model's small files and short timeouts. */
   readonly settings?: Readonly<Record<string, string>>
 }
@@ -84,7 +88,6 @@ export class ModelCluster implements Host {
   readonly #running = new Map<Machine, Broker>()
   /** Adds a machine with the last byte of its address. */
   readonly addMachine: (name: string, host: number) => Machine
-  #skippedMs = 0
 
   constructor(layout: Layout, random: SeededRandom, fail: (error: unknown) => void) {
     const { members, hasTwoGroups, hasQuota } = layout
@@ -108,6 +111,11 @@ export class ModelCluster implements Host {
     this.#second = hasTwoGroups ? [machine('second', 15)] : []
     if (layout.hasDefaults) for (const { disk } of this.#machines) disk.shownBytes = DISK_BYTES
     this.addMachine = machine
+    // A power loss must not damage a file of moved messages.
+    this.log.listeners.push((name, line) => {
+      if (line.startsWith('LMQ2085') && !this.availability.counts.has('moved files damaged'))
+        fail(`${name}, whose disk was not damaged: ${line}`)
+    })
     this.#nameServer = machine('ns', 20)
     this.#workers = machine('workers', 31)
     this.platform = this.#spawn(machine('client', 30)).platform
@@ -121,6 +129,10 @@ export class ModelCluster implements Host {
   /** Bytes that the first group has read from its files. */
   get readBytes(): number {
     return this.#members.reduce((sum, { disk }) => sum + disk.readBytes, 0)
+  }
+
+  get moveCounts(): ReadonlyMap<string, number> {
+    return moveCounts(this.#machines)
   }
 
   get network(): SimNetwork {
@@ -170,8 +182,9 @@ export class ModelCluster implements Host {
   }
 
   /**
-   * Stops or kills the first group's leader; `recreate` also empties its store, unless it is the only
-   * member. Resolves when it is back and the group has a leader.
+   * Ends the process of the first group's leader. Unless it is the only member, `recreate` also
+   * empties its store, and `damage` changes a file of moved messages. Resolves when it is back and
+   * the group has a leader.
    */
   async restartLeader(how: Restart, downMs = DOWN_MS): Promise<void> {
     const [machine, broker] = await this.#elected()
@@ -180,13 +193,21 @@ export class ModelCluster implements Host {
     this.log.add('FAULT', machine.name, how)
     this.#running.delete(machine)
     if (how === 'stop') await broker.stop()
-    machine.kill()
+    if (how === 'powerLoss') {
+      this.#network.powerLost(machine)
+      machine.powerLoss()
+    } else machine.kill()
+    if (how === 'damage' && this.#members.length > 1) this.#damageMovedFile(machine)
     if (isWiped) {
       this.availability.happened('memberWiped')
       machine.disk.wipe()
       machine.state.wipe()
     }
     await this.scheduler.delay(downMs)
+    if (!machine.powered) {
+      machine.powerOn()
+      this.#network.retransmit()
+    }
     await this.#startBroker(machine)
     await this.#elected()
     end()
@@ -196,6 +217,13 @@ export class ModelCluster implements Host {
         const { membership, trouble } = this.#running.get(machine)!.store.raft.status()
         return membership === 'voter' && trouble === null
       })
+  }
+
+  /** Resolves during the next move of the first group's leader, or after `MOVE_MS`. */
+  async untilLeaderMoves(): Promise<void> {
+    const [machine] = await this.#elected()
+    const moving = new Promise<void>(resolve => duringNextMove(machine, this.random, resolve))
+    await Promise.race([moving, this.scheduler.delay(MOVE_MS)])
   }
 
   /** Cuts the power of the first group's leader. Resolves when another member leads. */
@@ -236,8 +264,17 @@ export class ModelCluster implements Host {
     // The log's clock adds the jump to a running write or sync, which makes that disk slow.
     if (this.#machines.some(({ diskBusyUntilMs }) => diskBusyUntilMs >= this.scheduler.nowMs))
       this.availability.happened('timeSkip')
-    this.#skippedMs += ms
-    for (const machine of this.#machines) machine.wallOffsetMs += ms
+    for (const machine of this.#machines) machine.skipTime(ms)
+  }
+
+  #damageMovedFile({ disk }: Machine): void {
+    const paths = movedPaths(disk)
+    if (paths.length === 0) return
+    const path = this.random.pick(paths)
+    this.availability.begin('damage')
+    this.availability.count('moved files damaged')
+    if (this.random.chance(0.3)) disk.delete(path)
+    else disk.corrupt(path, this.random.below(disk.contents(path).length))
   }
 
   async #elected(group = this.#members): Promise<[Machine, Broker]> {
@@ -274,13 +311,6 @@ export class ModelCluster implements Host {
       ...(this.layout.settings ?? (this.layout.hasDefaults ? SMALL_SETTINGS : MODEL_SETTINGS))
     })
     const { platform } = process
-    const logClock: Clock = {
-      wallMs: () => machine.wallMs(),
-      monotonicMs: () => machine.monotonicMs() + this.#skippedMs,
-      after: (delayMs, callback) => platform.clock.after(delayMs, callback),
-      every: (periodMs, callback) => platform.clock.every(periodMs, callback),
-      atTickEnd: callback => platform.clock.atTickEnd(callback)
-    }
     const config = new LiveConfig(entries, {}, platform)
     const broker = await openBroker(config, platform, this.#logger(process), {
       ...(this.layout.hasDefaults ? {} : { fileReservedMs: 1 }),
@@ -289,7 +319,7 @@ export class ModelCluster implements Host {
         openState: directory => machine.state.open(directory),
         openNode: (options, source, state) => {
           if (this.layout.hasQuota) checkCharges(state, () => this.#running.get(machine), this.fail)
-          return openRaft({ ...options, platform: { ...platform, clock: logClock } }, source, state)
+          return openRaft({ ...options, platform: machine.logPlatform(platform) }, source, state)
         }
       }
     })

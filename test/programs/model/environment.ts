@@ -2,6 +2,7 @@ import { runMqadmin } from '../../../src/admin/index.ts'
 import { type Client, connect, type PushConsumer, RetryLater } from '../../../src/client/index.ts'
 import type { Platform } from '../../../src/platform/index.ts'
 import { Applications } from '../sim/availability/applications.ts'
+import { Backlogs } from '../sim/backlogs/workload.ts'
 import { Chains } from './chains.ts'
 import { CLUSTER, type ModelCluster, NAME_SERVER, type Restart } from './cluster.ts'
 import { Drafts } from './debounce.ts'
@@ -18,6 +19,7 @@ const ATTRIBUTES: Readonly<Record<Kind, string | null>> = {
   priority: '+message.type=PRIORITY',
   compacted: '+cleanup.policy=COMPACTION'
 }
+const MOVE_RESTARTS: readonly Restart[] = ['powerLoss', 'powerLoss', 'recreate', 'damage']
 const RETRY_AFTER_MS = 1_000
 /** `settle` needs so long without a delivery or a due time before it ends, and after that, ms. */
 const QUIET_BEFORE_MS = 300
@@ -63,6 +65,7 @@ export class Environment {
   #restart: Promise<void> | null = null
   #names = 0
   #applications: Applications | null = null
+  #backlogs: Backlogs | null = null
 
   private constructor(
     cluster: ModelCluster,
@@ -246,13 +249,14 @@ export class Environment {
 
   /** How many times the size of its disks `wrapDisks` has sent to each broker group. */
   get wraps(): number {
-    return this.#applications?.wraps ?? 0
+    return (this.#applications ?? this.#backlogs)?.wraps ?? 0
   }
 
   /** Runs other applications, whose consumers come and go, until `wraps` has reached this number. */
   async wrapDisks(wraps: number): Promise<void> {
     if (wraps <= this.wraps) return
     await this.settle()
+    if (this.cluster.layout.hasBacklogs) return await (await this.backlogs()).untilWraps(wraps)
     if (this.#applications === null) {
       this.#applications = new Applications(this.cluster, this.cluster.random.fork('applications'))
       await this.#applications.createTopics()
@@ -260,6 +264,29 @@ export class Environment {
     await this.#applications.start()
     await this.#applications.untilWraps(wraps)
     await this.#applications.stop()
+  }
+
+  /** Resolves to the workload that wraps the disks of a scenario with `hasBacklogs`. */
+  async backlogs(): Promise<Backlogs> {
+    if (this.#backlogs !== null) return this.#backlogs
+    const { cluster } = this
+    const random = cluster.random.fork('backlogs')
+    const disturb = async (): Promise<void> => {
+      for (const how of random.shuffled(MOVE_RESTARTS).slice(0, 2)) {
+        await cluster.untilLeaderMoves()
+        this.count(`restarts during moves: ${how}`)
+        await this.beginRestart(how, 0)
+        await this.untilUndisturbed()
+      }
+    }
+    const disturber = {
+      nowMs: () => this.nowMs,
+      disturb,
+      skipTime: (ms: number) => this.skipTime(ms)
+    }
+    this.#backlogs = new Backlogs(cluster, disturber, random)
+    await this.#backlogs.start()
+    return this.#backlogs
   }
 
   /** Restarts the leader after `afterMs`, while the next commands run. */

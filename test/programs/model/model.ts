@@ -34,6 +34,8 @@ export interface Message {
   state: 'stored' | 'open' | 'void'
   /** Whether retention or a cancellation may have removed it from its queue. */
   mayBeGone: boolean
+  /** Whether a cancellation may have. */
+  mayBeCancelled: boolean
   /** Whether a restart may have made the producer store it twice. */
   mayBeTwice: boolean
   deliveries: number
@@ -154,6 +156,12 @@ export class Group {
       if (fromMs <= nowMs) each.unseenAttempt = each.attempt
   }
 
+  /** Returns whether it must still receive the message from its topic, and not as a retry. */
+  awaitsOriginal(message: Message): boolean {
+    const { delivery, attempt, isResent, mayRepeat, mayBeReturned } = this.expected.get(message)!
+    return delivery === 'required' && attempt === 1 && !isResent && !mayRepeat && !mayBeReturned
+  }
+
   /** Returns the messages that it must still receive. */
   required(): Message[] {
     return [...this.expected].flatMap(([message, { delivery }]) =>
@@ -233,7 +241,9 @@ export interface KeyHolder {
   readonly message: Message
   readonly fromMs: number
   readonly byMs: number
-  /** `Environment.wraps` at that time. A wrap deletes the key, even if its message is relocated. */
+  /** The window of its send, for which its key is owed. */
+  readonly withinMs: number
+  /** `Environment.wraps` at that time. After the window, a wrap deletes the key. */
   readonly wraps: number
 }
 
@@ -274,6 +284,7 @@ export class Topic {
       brokerName: null,
       state: 'stored',
       mayBeGone: false,
+      mayBeCancelled: false,
       mayBeTwice: false,
       deliveries: 0,
       ...fields

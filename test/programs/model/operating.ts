@@ -167,7 +167,7 @@ export const addQueue = command(1, { topic: index }, async (environment, args) =
   await environment.updateTopic(topic.name, topic.queues)
 })
 
-/** Lets retention delete everything that has been written so far. */
+/** Lets retention delete everything that has been written so far, unless it is owed. */
 export const trim = command(1, {}, async environment => {
   if (environment.cluster.layout.hasDefaults) await environment.wrapDisks(environment.wraps + 1)
   else await deleteExpired(environment)
@@ -210,7 +210,13 @@ async function deleteExpired(environment: Environment): Promise<void> {
 }
 
 function expire(environment: Environment, topic: Topic): void {
+  const { hasDefaults } = environment.cluster.layout
   for (const message of topic.queued(environment.nowMs)) {
+    // A compacted topic owes only its last values.
+    if (hasDefaults && topic.kind !== 'compacted') {
+      message.mayBeGone ||= !topic.groups.some(group => group.awaitsOriginal(message))
+      continue
+    }
     message.mayBeGone = true
     for (const group of topic.groups) {
       const { attempt, isResent } = group.expected.get(message)!
@@ -218,6 +224,6 @@ function expire(environment: Environment, topic: Topic): void {
     }
   }
   // By default, dead letters outlive their segments.
-  if (environment.cluster.layout.hasDefaults) return
+  if (hasDefaults) return
   for (const group of topic.groups) for (const count of group.deadLetters.values()) count.min = 0
 }

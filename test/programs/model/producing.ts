@@ -9,7 +9,14 @@ import { NAME_SERVER, SENDS_PER_SECOND } from './cluster.ts'
 import { check, command, index, pick, topicAt } from './command.ts'
 import { DRAFT_TOPICS, type DraftTopic } from './debounce.ts'
 import { type Environment, KEYS } from './environment.ts'
-import { allowRepeats, type Message, RETRIES, TICK_PERIOD_MS, type Topic } from './model.ts'
+import {
+  allowRepeats,
+  type KeyHolder,
+  type Message,
+  RETRIES,
+  TICK_PERIOD_MS,
+  type Topic
+} from './model.ts'
 
 /** Longer than the rest of a run, so that retention meets waiting messages. */
 export const LONG_DELAY_MS = 3_600_000
@@ -98,10 +105,10 @@ export const send = command(
     }
     // Retention keeps a key only for the window of its first send.
     const isUsed = first !== undefined && endMs - first.fromMs < withinMs
-    const isKept = isUsed && !first.message.mayBeGone && environment.wraps === first.wraps
+    const isKept = isUsed && keepsKey(environment, first, endMs)
     check(!isKept, `${name} duplicates ${first?.message.name}`)
     if (deduplication !== null) {
-      const holder = { message, fromMs: startMs, byMs: endMs, wraps: environment.wraps }
+      const holder = { message, fromMs: startMs, byMs: endMs, withinMs, wraps: environment.wraps }
       const holders = topic.holdersByGroup.get(deduplication) ?? new Map()
       topic.deduplicated.set(deduplication, holder)
       topic.holdersByGroup.set(deduplication, holders.set(result.queue.brokerName, holder))
@@ -115,6 +122,13 @@ export const send = command(
     else if (endMs > fromMs) message.mayBeTwice = true
   }
 )
+
+/** Returns whether retention must have kept a deduplication key until this time. */
+function keepsKey({ cluster, wraps }: Environment, holder: KeyHolder, nowMs: number): boolean {
+  const { message, fromMs, withinMs } = holder
+  if (!cluster.layout.hasDefaults) return !message.mayBeGone
+  return !message.mayBeCancelled && (wraps === holder.wraps || nowMs - fromMs < withinMs)
+}
 
 /** Sends several messages at once. With a quota, some of them are throttled. */
 export const burst = command(
@@ -307,6 +321,7 @@ function applyCancel(
     return
   }
   message.mayBeGone = true
+  message.mayBeCancelled = true
   for (const group of topic.groups) {
     const { mayRepeat, isResent, attempt } = group.expected.get(message)!
     if (name !== null && name !== group.name) continue

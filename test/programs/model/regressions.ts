@@ -149,7 +149,7 @@ export const FOUND: Readonly<Record<string, Scenario>> = {
       send({ deduplication: 'd0' })
     ]
   },
-  'a full disk ends the deduplication window of a delayed message that it relocates': {
+  'a full disk keeps the deduplication window of a delayed message that it relocates': {
     kinds: ['compacted'],
     members: 1,
     hasDefaults: true,

@@ -58,9 +58,14 @@ const scenarios: fc.Arbitrary<Scenario> = fc
     hasTwoGroups: fc.constantFrom(false, false, false, true),
     hasQuota: fc.constantFrom(false, false, false, false, true),
     timing: fc.noShrink(fc.nat(9_999)),
-    hasDefaults: fc.constantFrom(false, true, true, true, true)
+    hasDefaults: fc.constantFrom(false, true, true, true, true),
+    hasBacklogs: fc.constantFrom(false, true)
   })
   .map(each => ({ ...each, hasDefaults: each.hasDefaults && !each.hasQuota }))
+  .map(each => ({
+    ...each,
+    hasBacklogs: each.hasBacklogs && each.hasDefaults && !each.hasTwoGroups
+  }))
 
 export function scenarioOf(seed: number): Scenario {
   return fc.sample(scenarios, { seed, numRuns: 1, unbiased: true })[0]!
@@ -102,7 +107,8 @@ export async function run(
     await script?.(environment)
     log.add('STEP', 'end', '')
     await drain(environment)
-    if (scenario.hasDefaults) await environment.wrapDisks(WRAPS)
+    if (scenario.hasBacklogs) await (await environment.backlogs()).finish()
+    else if (scenario.hasDefaults) await environment.wrapDisks(WRAPS)
     scheduler.stop()
   }
   scheduler.onThrow = fail
@@ -115,7 +121,11 @@ export async function run(
     process.off('unhandledRejection', fail)
     release()
   }
-  const counts = new Map([...(environment?.counts ?? []), ...availability.counts])
+  const counts = new Map([
+    ...(environment?.counts ?? []),
+    ...availability.counts,
+    ...cluster.moveCounts
+  ])
   return { violation, counts, lines: log.lines }
 }
 

@@ -1,5 +1,5 @@
 /** The programs that a seed decides. Each is loaded when it first runs. */
-import { HEALTHY_SEEDS_FROM, SURROUNDING_SEEDS_FROM } from '../sim/plan.ts'
+import { type FaultKind, HEALTHY_SEEDS_FROM, SURROUNDING_SEEDS_FROM } from '../sim/plan.ts'
 import { runDifferential } from './differential.ts'
 
 /** What a regression seed leaves out of a cluster's run, as `npm run sim -- --minimize` prints it. */
@@ -32,7 +32,7 @@ function marksOf(counts: Iterable<readonly [string, number]>): string[] {
   return [...counts].filter(([, count]) => count > 0).map(([name]) => name)
 }
 
-function cluster(name: string, share: number, faults: readonly ('bucket' | 'scaling')[]): Target {
+function cluster(name: string, share: number, faults: readonly FaultKind[]): Target {
   return {
     name,
     share,
@@ -81,6 +81,7 @@ export const TARGETS: readonly [Target, ...Target[]] = [
   { ...cluster('healthy', 6, []), seedsFrom: HEALTHY_SEEDS_FROM - SURROUNDING_SEEDS_FROM },
   cluster('bucket', 1, ['bucket']),
   cluster('scaling', 2, ['scaling']),
+  cluster('backlogs', 2, ['backlogs']),
   {
     name: 'forks',
     share: 1,

@@ -27,7 +27,7 @@ export function mayBeLost(
 export function checkMessages(
   history: History,
   stored: readonly Seen[],
-  /** Messages removed by retention, which need not be delivered. */
+  /** Messages that `cleanFileForciblyEnable` has deleted, which need not be delivered. */
   trimmed: readonly Seen[],
   losses: Losses
 ): Findings {

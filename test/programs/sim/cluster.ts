@@ -1,4 +1,5 @@
 import { NameServer, NamesrvConfig } from '../../../src/namesrv/index.ts'
+import type { Platform } from '../../../src/platform/index.ts'
 import type { SeededRandom } from '../../helpers/seededRandom.ts'
 import { Availability } from './availability/checker.ts'
 import { Machine, type SimProcess } from './machine.ts'
@@ -28,6 +29,7 @@ export class SimCluster {
   readonly violations: string[] = []
   /** Why processes ended by themselves. */
   readonly fatals: string[] = []
+  readonly #added = new Map<string, Machine>()
 
   constructor(plan: Plan, random: SeededRandom) {
     const { scheduler } = this
@@ -80,6 +82,20 @@ export class SimCluster {
 
   spawnClient(at: number): SimProcess {
     return this.clients[at]!.spawn(process => this.network.of(process))
+  }
+
+  /** Kills the process on a further client machine, and returns the platform of a new one. */
+  respawn(name: string): Platform {
+    const machine = this.#added.get(name) ?? this.addMachine(name, `10.1.0.${this.#added.size + 1}`)
+    this.#added.set(name, machine)
+    machine.kill()
+    return machine.spawn(process => this.network.of(process)).platform
+  }
+
+  /** See `Machine.skipTime`. */
+  skipTime(ms: number): void {
+    for (const machine of [...this.brokerMachines.flat(), ...this.nameServers, ...this.clients])
+      machine.skipTime(ms)
   }
 
   /**

@@ -1,5 +1,6 @@
 import { findings } from '../../../src/broker/admin/conditions/index.ts'
 import type { SeededRandom } from '../../helpers/seededRandom.ts'
+import { DISK_BYTES } from './availability/host.ts'
 import type { SimGroup } from './group.ts'
 import { type Machine, SHOWN_DISK_BYTES } from './machine.ts'
 import { TOPIC } from './plan.ts'
@@ -49,8 +50,9 @@ export class Disks {
   }
 
   heal(): void {
-    for (const { disk } of this.#group.brokers) {
-      disk.shownBytes = SHOWN_DISK_BYTES
+    const { brokers, spares, plan } = this.#group
+    for (const { disk } of [...brokers, ...spares]) {
+      disk.shownBytes = plan.faults.has('backlogs') ? DISK_BYTES : SHOWN_DISK_BYTES
       disk.foreignBytes = 0
     }
   }

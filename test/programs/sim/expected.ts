@@ -88,6 +88,7 @@ const CLUSTER_FAULTS: readonly [fault: string, roles: readonly string[]][] = [
 export const CLUSTER_EXPECTED: readonly string[] = [
   ...CLUSTER_FAULTS.flatMap(([fault, roles]) => roles.map(role => `${fault} ${role}`)),
   ...LASTING,
+  'moved files written',
   'went on without one',
   'offset answered leader',
   'offset answered follower',

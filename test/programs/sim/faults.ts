@@ -3,7 +3,8 @@ import type { SeededRandom } from '../../helpers/seededRandom.ts'
 import { BUCKET_FAULTS } from './bucket.ts'
 import { Disks } from './disks.ts'
 import type { SimGroup } from './group.ts'
-import type { Machine } from './machine.ts'
+import { type Machine, MOVED_DIRECTORY } from './machine.ts'
+import { duringNextMove, movedPaths } from './movedFiles.ts'
 import { Operator } from './operator.ts'
 import type { FaultKind } from './plan.ts'
 
@@ -12,6 +13,8 @@ const IN_ELECTION = /^(Started an election|Became leader|Leader is ready)/
 const WAS_OPENED = /^Opened the log$/
 /** Faults that are triggered by such a line, not by a timer. */
 const BY_LINES: readonly FaultKind[] = ['killInElection', 'rotAtStart']
+/** Faults that have a phase or a scenario of their own. */
+const OWN_PHASES: readonly FaultKind[] = ['nearlyFull', 'scaling', 'backlogs']
 /** Faults of what all groups share. */
 const SHARED: readonly FaultKind[] = [
   'stallClient',
@@ -27,6 +30,8 @@ const LOG_DATA = '/raft/data/'
 /** Share of full disks on which written blocks can be overwritten. */
 const IN_POSITION_SHARE = 0.5
 const ROT_AT_START_SHARE = 0.6
+/** Share of the damage that hits the files of moved messages, if there are any. */
+const MOVED_ROT_SHARE = 0.6
 
 /** Injects the plan's faults into one group and its surroundings, until `heal` restores them. */
 export class Faults {
@@ -68,9 +73,7 @@ export class Faults {
     this.#period += 1
     for (const [kind, meanMs] of plan.faults) {
       if (!injectsShared && SHARED.includes(kind)) continue
-      // Scaling and nearly full disks (redundancy.ts) have phases of their own.
-      if (!BY_LINES.includes(kind) && kind !== 'nearlyFull' && kind !== 'scaling')
-        this.#plan(kind, meanMs)
+      if (!BY_LINES.includes(kind) && !OWN_PHASES.includes(kind)) this.#plan(kind, meanMs)
     }
     if (this.#period > 1 || !BY_LINES.some(kind => plan.faults.has(kind))) return
     const rots = plan.faults.has('rotAtStart')
@@ -221,6 +224,16 @@ export class Faults {
     this.#startLater(machine)
   }
 
+  #powerLossInMove(broker: Machine): void {
+    const machine = this.#group.plan.syncFlush ? broker : this.#victim
+    const count = this.#noting()
+    duringNextMove(machine, this.#random, () => {
+      if (!this.#on || machine.process === null) return
+      count('powerLossInMove', machine, '')
+      this.#powerLoss(machine)
+    })
+  }
+
   #do(kind: FaultKind): void {
     const group = this.#group
     const random = this.#random
@@ -247,6 +260,9 @@ export class Faults {
         this.#powerLoss(machine)
         break
       }
+      case 'powerLossInMove':
+        this.#powerLossInMove(broker)
+        break
       case 'powerLossAll':
         this.#count(kind, null)
         if (!group.plan.syncFlush) group.checker.allLosePower()
@@ -350,7 +366,9 @@ export class Faults {
         this.#count(kind, this.#victim)
         group.mayEnd.add(this.#victim)
         group.checker.damaged(this.#victim)
-        const path = random.pick(['', '/raft/data/', '/raft/index', '/consumequeue/'])
+        const paths = ['', '/raft/data/', '/raft/index', '/consumequeue/']
+        if (this.#victim.movedFiles.moves > 0) paths.push(MOVED_DIRECTORY)
+        const path = random.pick(paths)
         this.#victim.disk.failNext(operations[kind], 'EIO', { path })
         break
       }
@@ -594,11 +612,17 @@ export class Faults {
     const victim = this.#victim
     const random = this.#random
     const { disk } = victim
-    const paths = disk.paths().filter(path => isRotten(path) && disk.contents(path).length > 0)
+    const moved = movedPaths(disk)
+    const ofMoved = moved.length > 0 && random.chance(MOVED_ROT_SHARE)
+    const paths = (ofMoved ? moved : disk.paths().filter(isRotten)).filter(
+      path => disk.contents(path).length > 0
+    )
     if (paths.length === 0) return
     checker.damaged(victim)
     mayEnd.add(victim)
-    const last = newestSegment(victim)
+    if (ofMoved)
+      this.counts.set('moved files damaged', (this.counts.get('moved files damaged') ?? 0) + 1)
+    const last = ofMoved ? undefined : newestSegment(victim)
     const atEnd = last !== undefined && random.chance(0.4)
     const ofHardState = !atEnd && random.chance(0.1) && disk.paths().includes(HARD_STATE)
     const path = atEnd ? last.path : ofHardState ? HARD_STATE : random.pick(paths)

@@ -146,8 +146,8 @@ export const FORMER_BUGS: readonly Mutant[] = [
   ]),
   undone('P25', 'a cancelled copy of a snapshot waits for a chunk', 'raft/node/snapshotReceiver', [
     'raft/node/snapshots/snapshotReceiver',
-    'return Promise.resolve(ABANDONED)',
-    ''
+    'chunk forever.\n        if (!this.#isActive(current))',
+    'chunk forever.\n        if (false)'
   ]),
   undone('P26', 'a hung follower keeps a partitioned leader', 'raft/core/delays', [
     'raft/core/transfer',

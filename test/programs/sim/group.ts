@@ -11,7 +11,7 @@ import { BROKER_PORT, CLUSTER, describe, FOUNDERS, type SimCluster } from './clu
 import { Checker } from './invariants.ts'
 import type { Machine, SimProcess } from './machine.ts'
 import type { SimNetwork } from './network.ts'
-import { firstPositionOf, mayTrim, type Plan } from './plan.ts'
+import { firstPositionOf, isForcible, mayTrim, type Plan } from './plan.ts'
 import type { Scheduler } from './scheduler.ts'
 import type { LogRecorder } from './simLogger.ts'
 
@@ -77,6 +77,10 @@ export class SimGroup {
     // No simulated fault changes a record, and the repair would hide the difference.
     this.log.listeners.push((name, line) => {
       if (index === 0 && /^LMQ208[03]/.test(line)) this.violation(`${name}: ${line}`)
+      // A power loss must not damage a file of moved messages.
+      const machine = this.brokers.find(({ process }) => process?.name === name)
+      if (machine !== undefined && !this.mayEnd.has(machine) && line.startsWith('LMQ2085'))
+        this.violation(`${name}, whose disk was not damaged: ${line}`)
     })
   }
 
@@ -224,8 +228,7 @@ export class SimGroup {
       transactionCheckMax: '1000',
       transactionGraceMillis: '3000',
       shutdownGraceSeconds: '2',
-      // The checks expect retention to pass lagging groups.
-      cleanFileForciblyEnable: mayTrim(plan) && plan.history === null ? 'true' : '',
+      cleanFileForciblyEnable: isForcible(plan) ? 'true' : '',
       recallMessageEnable: 'true',
       ...(plan.createsTopics ? {} : { autoCreateTopicEnable: 'false' }),
       // Half a day from the start of a run, so that only a fault triggers a log trim.
@@ -254,7 +257,7 @@ export class SimGroup {
             tables.notify('trimmed')
           }
           const node = await openRaft(
-            { ...small, firstPosition },
+            { ...small, firstPosition, platform: machine.logPlatform(platform) },
             source,
             this.checker.watched(machine, store)
           )

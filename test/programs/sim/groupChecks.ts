@@ -16,7 +16,8 @@ import type { Faults } from './faults.ts'
 import type { SimGroup } from './group.ts'
 import type { History } from './history.ts'
 import type { Machine } from './machine.ts'
-import { firstPositionOf, TOPIC } from './plan.ts'
+import { compareKept } from './movedFiles.ts'
+import { firstPositionOf, isForcible, TOPIC } from './plan.ts'
 import { POP_GROUP, POP_TOPIC } from './pops.ts'
 import type { Redundancy } from './redundancy.ts'
 import { RESEND_TOPIC, type Resends } from './resends.ts'
@@ -72,6 +73,11 @@ export class GroupChecks {
     return this.#losses.lossesMs.length === 0
   }
 
+  /** The senders' messages that the groups need not receive. By default there are none. */
+  get forciblyDeleted(): readonly Seen[] {
+    return isForcible(this.group.plan) ? this.trimmed : []
+  }
+
   /** Reads the senders' messages, and waits until the consumers have all of them. */
   async readMessages(): Promise<void> {
     const [workload, history] = [this.#workload, this.#history]
@@ -89,10 +95,11 @@ export class GroupChecks {
     // A member that offers a snapshot trims up to a minute after the others. It may have served
     // the reader messages that retention had already deleted for the consumers.
     // A later trim excuses nothing.
-    const expired = new Set(this.stores.trimmed(TOPIC).map(keyOf))
+    const expired = new Set(this.stores.forciblyDeleted(TOPIC).map(keyOf))
+    const owed = isForcible(this.group.plan) ? [] : this.trimmed
     const missing = (): string[] => {
       this.#readable = readable.filter(m => !expired.has(keyOf(m)) || this.stores.retains(TOPIC, m))
-      return workload.undelivered(history, this.#readable)
+      return workload.undelivered(history, [...owed, ...this.#readable])
     }
     await this.#wait.until(
       'everything is delivered',
@@ -115,7 +122,7 @@ export class GroupChecks {
     // Tiered storage expires data on its own, also between two reads of a queue.
     if (this.#tiered !== null)
       stored.sort((a, b) => a.queueId - b.queueId || a.queueOffset - b.queueOffset)
-    const findings = checkMessages(history, stored, this.trimmed, losses)
+    const findings = checkMessages(history, stored, this.forciblyDeleted, losses)
     this.duplicates = findings.duplicates
     const found = [
       ...findings.violations,
@@ -134,6 +141,7 @@ export class GroupChecks {
     await this.faults.disks.checker(this.gone)
     await this.stores.compareUnits()
     await this.stores.compareHashes()
+    await compareKept(this.group.scheduler, this.group.running)
     await this.#checkTieredStorage()
     await this.redundancy.restored()
   }
@@ -351,7 +359,7 @@ export class GroupChecks {
   /** Bodies of what POP clients will not get any more. */
   trimmedPops(): Set<string> {
     const retry = popRetryTopic(POP_TOPIC, POP_GROUP, false)
-    const all = [...this.stores.trimmed(POP_TOPIC), ...this.stores.trimmed(retry)]
+    const all = [POP_TOPIC, retry].flatMap(topic => this.stores.forciblyDeleted(topic))
     return new Set(all.map(({ body }) => body.toString()))
   }
 }

@@ -464,10 +464,12 @@ export function stateText(store: Store): string {
       const ends = store.queues.queueIds(topic).map(id => [id, store.queues.maxOffset(topic, id)])
       return [topic, ends]
     })
-  if (isCoreOnly(store)) return JSON.stringify([queues, plain(tables, true)])
+  // The version counts changes since the member's own start.
+  const kept = { ...tables.kept, version: 0 }
+  if (isCoreOnly(store)) return JSON.stringify([queues, plain({ ...tables, kept }, true)])
   // The totals of compacted topics are those of each member's own last checkpoint.
   const state = plain(
-    { ...tables, compacted: [...tables.compacted.topics()].sort(compareText) },
+    { ...tables, kept, compacted: [...tables.compacted.topics()].sort(compareText) },
     true
   )
   return JSON.stringify([queues, state, inFlight(store), lightQueues(store)])

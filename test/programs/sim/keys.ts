@@ -4,6 +4,7 @@ import type { SeededRandom } from '../../helpers/seededRandom.ts'
 import { CLUSTER } from './cluster.ts'
 import type { SimGroup } from './group.ts'
 import type { SimProcess } from './machine.ts'
+import { isForcible } from './plan.ts'
 import { pause, withRetries } from './retry.ts'
 
 export const KEY_TOPIC = 'SimKeys'
@@ -162,7 +163,7 @@ export class KeyClients {
 
   /** Checks a delivery. One that is not `inTime` may have been overtaken on its way. */
   #saw(message: PoppedMessage, inTime: boolean): Head {
-    const { checker, archive } = this.group
+    const { checker, plan } = this.group
     const body = message.body.toString()
     const key = body.split(' ')[0]!
     const position = message.commitLogOffset
@@ -173,7 +174,7 @@ export class KeyClients {
       if (position === head.position && head.state === 'done')
         this.group.violation(`${body} came again after it was acknowledged`)
       // Retention may take a message that is not acknowledged.
-      if (position > head.position && head.state === 'open' && archive === null)
+      if (position > head.position && head.state === 'open' && !isForcible(plan))
         this.group.violation(`${body} came before its predecessor was acknowledged`)
     }
     if (position < head.position) return { position, state: 'open' }

@@ -18,6 +18,8 @@ const TIMER_MIN_MS = 1
 /** Far from any threshold: a full disk is unexpected, and nothing is deleted to free space. */
 export const SHOWN_DISK_BYTES = 1024 ** 4
 const WALL_START_MS = 1_760_000_000_000
+export const MOVED_DIRECTORY = '/store/raft/moved/'
+const UNFINISHED = '.unfinished'
 
 export interface MachineSettings {
   /** Its clocks run this much faster than time. */
@@ -49,6 +51,10 @@ export class Machine {
   process: SimProcess | null = null
   /** Number of reads of log segments that have reached the disk. */
   logReads = 0
+  /** Number of files of moved messages that it has begun to write, and to replace. */
+  readonly movedFiles = { moves: 0, rewrites: 0 }
+  /** Called when it begins such a file. */
+  onMove: (() => void) | null = null
   /** Disk operations take this much longer. */
   diskSlowness = 1
   /** Until then no disk operation ends. */
@@ -66,6 +72,7 @@ export class Machine {
   /** Syncs that wait for `resumeSyncs`; null unless the disk hangs. */
   #hungSyncs: (() => void)[] | null = null
   #bootedMs = 0
+  #skippedMs = 0
   #processes = 0
 
   constructor(
@@ -90,6 +97,12 @@ export class Machine {
     this.disk.uncountedPath = '/store/raft/journal'
     this.disk.hook = ({ kind, path }) => {
       if (kind === 'read' && path.includes('/raft/data/')) this.logReads += 1
+      const isUnfinished = path.startsWith(MOVED_DIRECTORY) && path.endsWith(UNFINISHED)
+      if (kind === 'open' && isUnfinished && !this.disk.exists(path)) {
+        const isRewrite = this.disk.exists(path.slice(0, -UNFINISHED.length))
+        this.movedFiles[isRewrite ? 'rewrites' : 'moves'] += 1
+        this.onMove?.()
+      }
       return kind === 'sync' ? this.#sync(settings.syncMs, this.#isOfRoll(path)) : undefined
     }
     this.state = new StateDisk(random.fork('state'), () =>
@@ -118,8 +131,27 @@ export class Machine {
 
   /** As NTP does in the end. */
   setClockRight(): void {
-    if (this.wallOffsetMs > WALL_START_MS) this.clockSetbacks += 1
-    this.wallOffsetMs = WALL_START_MS
+    const rightMs = WALL_START_MS + this.#skippedMs
+    if (this.wallOffsetMs > rightMs) this.clockSetbacks += 1
+    this.wallOffsetMs = rightMs
+  }
+
+  /** Advances the wall clock and the clock of the log at once, without running any timer. */
+  skipTime(ms: number): void {
+    this.#skippedMs += ms
+    this.wallOffsetMs += ms
+  }
+
+  /** Returns the platform for a process's Raft node, whose clock follows `skipTime`. */
+  logPlatform(platform: Platform): Platform {
+    const clock: Clock = {
+      wallMs: () => this.wallMs(),
+      monotonicMs: () => this.monotonicMs() + this.#skippedMs,
+      after: (delayMs, callback) => platform.clock.after(delayMs, callback),
+      every: (periodMs, callback) => platform.clock.every(periodMs, callback),
+      atTickEnd: callback => platform.clock.atTickEnd(callback)
+    }
+    return { ...platform, clock }
   }
 
   /** A new process; there must be none. */
@@ -199,6 +231,16 @@ export class Machine {
     this.diskBusyUntilMs = Math.max(this.diskBusyUntilMs, nowMs + delayMs)
     return delayMs
   }
+}
+
+/** Returns the moves and rewrites of these machines, for the summary of a run. */
+export function moveCounts(machines: readonly Machine[]): Map<string, number> {
+  const total = (kind: keyof Machine['movedFiles']): number =>
+    machines.reduce((sum, { movedFiles }) => sum + movedFiles[kind], 0)
+  return new Map([
+    ['moved files written', total('moves')],
+    ['moved files rewritten', total('rewrites')]
+  ])
 }
 
 /** One run of a program. Its platform works until it dies. */

@@ -7,6 +7,7 @@
 import { FORMER_BUGS } from './formerBugs.ts'
 import { HEALTHY_SEEDS_FROM } from './plan.ts'
 import { RESEND_SEEDS_FROM } from './resends.ts'
+import { RETENTION_BUGS } from './retentionBugs.ts'
 
 export interface Edit {
   /** Below build/src. */
@@ -1055,9 +1056,9 @@ export const MUTANTS: readonly Mutant[] = [
     'D3',
     'unconsumed messages are deleted in silence',
     'cluster',
-    'store/retention/retention.js',
-    'index, position }, lost)',
-    'index, position }, [])',
+    'store/retention/proposal.js',
+    'losses.execute(first, lost)',
+    'losses.execute(first, [])',
     { with: ['smallDisk'] }
   ),
   one(
@@ -1346,11 +1347,10 @@ export const MUTANTS: readonly Mutant[] = [
       if (isOwn) (this.#broker.store.tables.untracked ??= new Set()).add(pull.topic);`
     ],
     [
-      'store/retention/unconsumed',
-      'const resolver = resolverOf(topic);',
-      `const resolver = resolverOf(topic);
-      const position = tables.untracked?.has(topic) ? await positionOf(queue, await lookups.offsetAt(queue, from)) : before;
-      if (isOldest(position, topic, '')) found.set(offsetsKey(topic, ''), { topic, group: '', position, isProtected: true });`
+      'store/retention/debts',
+      'const behind = groups.filter(',
+      `if (host.tables.untracked?.has(topic)) await this.#addFrom(target, 0, { kind: 'group', group: 'untracked', hasLeft: false });
+      const behind = groups.filter(`
     ]
   ),
   needless('A2', 'a recreated broker without accounts waits for its former name', 1, [
@@ -1368,5 +1368,6 @@ export const MUTANTS: readonly Mutant[] = [
     'noiseBytes + Math.abs(after.freeBytes - before.freeBytes)',
     'noiseBytes'
   ]),
+  ...RETENTION_BUGS,
   ...FORMER_BUGS
 ]

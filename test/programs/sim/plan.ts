@@ -54,6 +54,8 @@ export const FAULTS = [
   'noNameServer',
   'bucket',
   'scaling',
+  'backlogs',
+  'powerLossInMove',
   ...SURROUNDING_FAULTS
 ] as const
 export type FaultKind = (typeof FAULTS)[number]
@@ -79,6 +81,8 @@ export interface Plan {
   readonly segmentBytes: number
   /** Age at which a segment may go; null: nothing goes. */
   readonly reservedMs: number | null
+  /** Whether a run that may trim its log sets `cleanFileForciblyEnable`; see `isForcible`. */
+  readonly forcesCleaning: boolean
   /** null: the group has no bucket. */
   readonly history: TieredPlan | null
   readonly queueFileBytes: number
@@ -115,6 +119,14 @@ const FAULT_SHARE = 0.25
 /** Runs in which disks may be small or hold foreign files. They all have small segments. */
 const DISKS_SHARE = 0.4
 const ROT_SHARE = 0.5
+const FORCIBLE_SHARE = 0.25
+const MOVE_LOSS_SHARE = 0.4
+/** Each run with backlogs has one of these sets of faults, in addition to those of its seed. */
+const MOVE_FAULTS: readonly (readonly FaultKind[])[] = [
+  ['wipe'],
+  ['powerLossInMove'],
+  ['powerLossInMove', 'bitRot']
+]
 const LATER_FAULTS: readonly FaultKind[] = [
   'trim',
   'members',
@@ -125,11 +137,14 @@ const LATER_FAULTS: readonly FaultKind[] = [
   'noNameServer',
   'bucket',
   'scaling',
+  'backlogs',
+  'powerLossInMove',
   ...SURROUNDING_FAULTS
 ]
 /** Faults that remove acknowledged entries from a disk. */
 const DAMAGE_KINDS: readonly FaultKind[] = [
   'powerLoss',
+  'powerLossInMove',
   'failWrite',
   'failSync',
   'failRead',
@@ -137,6 +152,8 @@ const DAMAGE_KINDS: readonly FaultKind[] = [
   'rotAtStart',
   'hardCase'
 ]
+/** Faults that make the log outgrow its disks. */
+const DISK_KINDS: readonly FaultKind[] = ['smallDisk', 'foreignFile', 'nearlyFull']
 /** The smallest that there may be. */
 const SEGMENT_BYTES_MIN = 65_536
 const TRIMMED_PAUSE_MS_MAX = 50
@@ -161,6 +178,7 @@ export function drawPlan(
   random: SeededRandom,
   expected: RunOptions = NOTHING_EXPECTED
 ): Plan {
+  if (expected.faults.includes('backlogs')) return withBacklogs(seed, random, expected)
   const plan = drawForOneGroup(seed, random, expected)
   if (seed >= HEALTHY_SEEDS_FROM && seed % 5 !== 0 && expected.faults.length === 0)
     return healthy(plan, expected.groups ?? (seed % 3 === 0 ? 2 : 1))
@@ -212,6 +230,10 @@ function drawForOneGroup(seed: number, random: SeededRandom, expected: RunOption
   const hasDisks = disks.chance(DISKS_SHARE)
   for (const kind of ['smallDisk', 'foreignFile'] as const)
     if (hasDisks || expected.faults.includes(kind)) draw(kind, disks)
+  const moves = random.fork('powerLossInMove')
+  const mayMove = faults.has('trim') || faults.has('smallDisk')
+  if ((mayMove && moves.chance(MOVE_LOSS_SHARE)) || expected.faults.includes('powerLossInMove'))
+    faults.set('powerLossInMove', moves.skewed(1_000, 5_000))
   // Faults at a start need starts, and a log that others do not have yet.
   const rot = random.fork('rotAtStart')
   const mayRot = faults.has('killAll') && rot.chance(ROT_SHARE)
@@ -238,6 +260,7 @@ function drawForOneGroup(seed: number, random: SeededRandom, expected: RunOption
     flushIntervalMs: random.pick([10, 50, 500]),
     segmentBytes,
     reservedMs: null,
+    forcesCleaning: random.fork('forcible').chance(FORCIBLE_SHARE),
     history: null,
     queueFileBytes: random.pick([200, 2_000, 20_000]),
     latencyMs: random.skewed(0.05, 10),
@@ -302,14 +325,36 @@ function withScaling(plan: Plan, groups: number): Plan {
   return { ...plan, groups, faults, faultyMs, raftTimings: IDLE_TIMINGS, reservedMs: null }
 }
 
+/** Returns the plan for `--with backlogs`, whose disks and clocks only the workload changes. */
+function withBacklogs(seed: number, random: SeededRandom, expected: RunOptions): Plan {
+  const added = random.fork('backlogs').pick(MOVE_FAULTS)
+  const own = expected.faults.length > 1 ? expected.faults : added
+  const plan = drawForOneGroup(seed, random, { ...expected, faults: own })
+  const faults = new Map(plan.faults).set('backlogs', 0)
+  for (const kind of [...DISK_KINDS, 'diskFull', 'trim', 'clockJump', 'clocksJump'] as const)
+    faults.delete(kind)
+  if (!plan.syncFlush) faults.delete('powerLossAll')
+  // The default mean could exceed the periods of faults.
+  for (const kind of own) if (faults.has(kind)) faults.set(kind, Math.min(faults.get(kind)!, 2_500))
+  const files = { segmentBytes: SEGMENT_BYTES_MIN, queueFileBytes: 2_000 }
+  const retention = { reservedMs: null, forcesCleaning: false }
+  return { ...plan, ...files, ...retention, faults, raftTimings: IDLE_TIMINGS }
+}
+
 /** Whether the log may lose its beginning in this run. */
 export function mayTrim({ reservedMs, faults }: Plan): boolean {
-  return (
-    reservedMs !== null ||
-    faults.has('smallDisk') ||
-    faults.has('foreignFile') ||
-    faults.has('nearlyFull')
-  )
+  return reservedMs !== null || faults.has('backlogs') || DISK_KINDS.some(kind => faults.has(kind))
+}
+
+/**
+ * Whether the brokers follow RocketMQ's rule, and delete unconsumed messages. In all other runs,
+ * each group must receive every message. A retention of seconds makes a group count as having left
+ * after any failover, so it is combined with full disks only under that rule.
+ */
+export function isForcible(plan: Plan): boolean {
+  const { reservedMs, faults, history, forcesCleaning } = plan
+  const mayLeave = reservedMs !== null && DISK_KINDS.some(kind => faults.has(kind))
+  return mayTrim(plan) && history === null && (forcesCleaning || mayLeave)
 }
 
 /** Where the log's beginning goes there must be several segments, made of few messages. */

@@ -1,5 +1,6 @@
 import { SeededRandom } from '../../helpers/seededRandom.ts'
 import { declareFaults } from './availability/plannedFaults.ts'
+import { BacklogRun } from './backlogs/scenario.ts'
 import { describe, SimCluster } from './cluster.ts'
 import { CoreOnlyRun } from './coreOnly.ts'
 import { Faults } from './faults.ts'
@@ -11,6 +12,7 @@ import { JOB_SEEDS_FROM, JobClient } from './jobs.ts'
 import { KeyClients } from './keys.ts'
 import { LastingFaults } from './lastingFaults.ts'
 import { LightQueueWorkload } from './lightMessageQueues.ts'
+import { moveCounts } from './machine.ts'
 import { describePlan, drawPlan, NOTHING_EXPECTED, type Plan, type RunOptions } from './plan.ts'
 import { PopClients } from './pops.ts'
 import { Redundancy } from './redundancy.ts'
@@ -119,11 +121,7 @@ export async function runSeed(
   cluster.availability.watchLog(cluster.log)
   const scenario = plan.isHealthy
     ? new HealthyRun(cluster, random.fork('healthy'), cut)
-    : plan.isCoreOnly
-      ? new CoreOnlyRun(groups[0]!, random)
-      : plan.faults.has('scaling')
-        ? new Scaling(groups, random, cut)
-        : withFixedGroups(groups, random, cut)
+    : withFaults(groups, random, cut)
   const { scheduler } = cluster
   const rejected = (error: unknown): void => {
     cluster.violation(`a rejection that nobody handled: ${describe(error)}`)
@@ -152,6 +150,7 @@ export async function runSeed(
     release()
   }
   const { counted, ...figures } = scenario.figures()
+  const moves = { counts: moveCounts(cluster.brokerMachines.flat()) }
   return {
     seed,
     plan: describePlan(plan),
@@ -161,7 +160,7 @@ export async function runSeed(
     virtualMs: scheduler.nowMs,
     ...{ groups: [], trimmed: 0, gone: 0, registerReads: 0 },
     ...figures,
-    faults: added([...counted, cluster.availability]),
+    faults: added([...counted, cluster.availability, moves]),
     warnings: [...cluster.log.warnings.keys()],
     faultyMs: plan.faultyMs,
     committedEntries: sum(groups, ({ checker }) => checker.committedCount),
@@ -170,6 +169,14 @@ export async function runSeed(
     fatals: cluster.fatals,
     lines: cluster.log.lines
   }
+}
+
+function withFaults(groups: readonly SimGroup[], random: SeededRandom, cut: RunCut): Scenario {
+  const { plan } = groups[0]!
+  if (plan.isCoreOnly) return new CoreOnlyRun(groups[0]!, random)
+  if (plan.faults.has('scaling')) return new Scaling(groups, random, cut)
+  if (plan.faults.has('backlogs')) return new BacklogRun(groups[0]!, random, cut)
+  return withFixedGroups(groups, random, cut)
 }
 
 function withFixedGroups(groups: readonly SimGroup[], random: SeededRandom, cut: RunCut): Scenario {

@@ -169,7 +169,8 @@ export class EventSequence {
     }
     if (keys !== null && this.#checksOf(keys).lossless) {
       const { stores } = this.#checksOf(keys)
-      const gone = () => new Set(stores.trimmed(KEY_TOPIC).map(({ body }) => body.toString()))
+      const gone = () =>
+        new Set(stores.forciblyDeleted(KEY_TOPIC).map(({ body }) => body.toString()))
       await this.#wait.within(CALM_MS, 'every key is read', keys.settle(gone))
     }
     await pops?.close()
@@ -191,10 +192,11 @@ export class EventSequence {
         ({ group }) => group.archive?.messages.filter(m => m.realTopic === SHARED_RETRY_TOPIC) ?? []
       )
       const names = new Set(taken.map(({ body }) => nameOf(body)))
-      for (const { stores, trimmed } of this.#groups) {
-        for (const { body } of stores.trimmed(SHARED_RETRY_TOPIC)) owedAgain.delete(nameOf(body))
+      for (const { stores, forciblyDeleted } of this.#groups) {
+        for (const { body } of stores.forciblyDeleted(SHARED_RETRY_TOPIC))
+          owedAgain.delete(nameOf(body))
         // A full disk rejects what is sent back, and the original may be deleted meanwhile.
-        for (const { body } of trimmed) if (!names.has(body)) owedAgain.delete(body)
+        for (const { body } of forciblyDeleted) if (!names.has(body)) owedAgain.delete(body)
       }
       return owedAgain.size === 0
     })

@@ -21,6 +21,7 @@ export async function runScript(
       segmentBytes: 65_536,
       queueFileBytes: 200,
       reservedMs: 1,
+      forcesCleaning: true,
       latencyMs: 0.2,
       diskMs: 0.1,
       syncMs: 0.5,

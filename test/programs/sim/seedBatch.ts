@@ -60,10 +60,13 @@ export class SeedBatch {
   constructor(options: SeedBatchOptions) {
     this.#o = options
     this.#nextSeed = options.firstSeed
-    // A search for the first failure does not ask for coverage, scaling omits some faults, and
-    // healthy runs omit all.
+    // A search for the first failure does not ask for coverage, scaling and backlogs omit some
+    // faults, and healthy runs omit all.
     const hasHealthy = options.depth === 'cluster' && options.lastSeed >= HEALTHY_SEEDS_FROM
-    const isPartial = options.first || hasHealthy || options.wanted.faults.includes('scaling')
+    const hasOwnScenario = options.wanted.faults.some(kind =>
+      ['scaling', 'backlogs'].includes(kind)
+    )
+    const isPartial = options.first || hasHealthy || hasOwnScenario
     this.#countedRuns = isPartial ? 0 : ALL_SEEN_FROM_RUNS[options.depth]
   }
 

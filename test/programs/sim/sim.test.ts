@@ -181,32 +181,36 @@ t.test('the checkers of stored offsets hold when a power loss begins an epoch', 
   t.ok(isReached, 'an epoch began without a loss')
 })
 
-t.test('messages lost to small disks are reported to the operator', async t => {
-  const cut = { untilMs: null, faults: null, senders: new Set(['send0', 'batch0']) }
-  const tight = (plan: Plan): Plan => ({
-    ...plan,
-    faults: new Map([
-      ['smallDisk', 500],
-      ['foreignFile', 2_000]
-    ]),
-    faultyMs: 6_000,
-    segmentBytes: 65_536,
-    bodyBytesMax: 4_096,
-    reservedMs: null,
-    latencyMs: 0.2,
-    syncMs: 1,
-    pauseMs: 30,
-    raftTimings: null
-  })
-  // Not each seed has its consumers away for long enough.
-  let gone = 0
-  for (let seed = TIGHT_SEED; gone === 0 && seed < TIGHT_SEED + 10; seed++) {
-    const result = await runSeed(seed, tight, cut, ONE_GROUP)
-    t.strictSame(result.violations, [])
-    gone = result.gone
+t.test(
+  'messages that cleanFileForciblyEnable deletes for space are reported to the operator',
+  async t => {
+    const cut = { untilMs: null, faults: null, senders: new Set(['send0', 'batch0']) }
+    const tight = (plan: Plan): Plan => ({
+      ...plan,
+      faults: new Map([
+        ['smallDisk', 500],
+        ['foreignFile', 2_000]
+      ]),
+      faultyMs: 6_000,
+      segmentBytes: 65_536,
+      bodyBytesMax: 4_096,
+      reservedMs: null,
+      forcesCleaning: true,
+      latencyMs: 0.2,
+      syncMs: 1,
+      pauseMs: 30,
+      raftTimings: null
+    })
+    // Not each seed has its consumers away for long enough.
+    let gone = 0
+    for (let seed = TIGHT_SEED; gone === 0 && seed < TIGHT_SEED + 10; seed++) {
+      const result = await runSeed(seed, tight, cut, ONE_GROUP)
+      t.strictSame(result.violations, [])
+      gone = result.gone
+    }
+    t.ok(gone > 0, `${gone} messages are acknowledged, not consumed and gone`)
   }
-  t.ok(gone > 0, `${gone} messages are acknowledged, not consumed and gone`)
-})
+)
 
 t.test("a log's disk contents are queried from the last process that had it", t => {
   const { checker, machine, violations } = evaluateOfOne()

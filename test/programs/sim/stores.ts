@@ -6,6 +6,7 @@ import type { QueuePositions } from '../../../src/store/read/queuePositions.ts'
 import { type Archived, archived } from './archive.ts'
 import type { SimGroup } from './group.ts'
 import { stateText } from './invariants.ts'
+import { isForcible } from './plan.ts'
 import type { DelayedMessage } from './timers.ts'
 import { Waits } from './waits.ts'
 
@@ -43,6 +44,11 @@ export class Stores {
     return archive.messages.filter(
       m => m.topic === topic && m.queueOffset < minOffset(m.queueId) && !wasRead.has(keyOf(m))
     )
+  }
+
+  /** Returns the messages of a topic that its groups need not receive. By default there are none. */
+  forciblyDeleted(topic: string): Archived[] {
+    return isForcible(this.#group.plan) ? this.trimmed(topic) : []
   }
 
   /** Returns whether any member still has this message; true while one is down. */

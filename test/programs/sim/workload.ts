@@ -17,7 +17,7 @@ import type { SimGroup } from './group.ts'
 import { History } from './history.ts'
 import type { Operation, RegisterCall } from './linear.ts'
 import type { SimProcess } from './machine.ts'
-import { TOPIC } from './plan.ts'
+import { isForcible, TOPIC } from './plan.ts'
 import { pause, withRetries } from './retry.ts'
 
 export const DELAYED_TOPIC = 'SimLater'
@@ -322,7 +322,8 @@ export class Workload {
     const highest = highestDelivered.get(queueId) ?? -1
     highestDelivered.set(queueId, Math.max(highest, queueOffset))
     const { plan, checker } = group
-    const isGap = queueOffset > highest + 1 && queueOffset > checker.trimmedTo(TOPIC, queueId)
+    const deletedTo = isForcible(plan) ? checker.trimmedTo(TOPIC, queueId) : 0
+    const isGap = queueOffset > highest + 1 && queueOffset > deletedTo
     if (
       plan.orderly &&
       isGap &&
@@ -562,7 +563,7 @@ const PADDING = Array.from({ length: 65_536 }, (_, i) =>
 ).join('')
 
 /** Each name has its own position in the padding. */
-function padded(name: string, length: number): string {
+export function padded(name: string, length: number): string {
   let hash = name.length
   for (let i = 0; i < name.length; i++) hash = (hash * 31 + name.charCodeAt(i)) >>> 0
   const from = hash % (PADDING.length / 2)

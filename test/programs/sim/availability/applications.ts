@@ -3,8 +3,9 @@ import { ClientError, Producer } from '../../../../src/client/index.ts'
 import type { SeededRandom } from '../../../helpers/seededRandom.ts'
 import { CLUSTER } from '../cluster.ts'
 import { AsyncProducers } from './asyncProducers.ts'
+import type { FailedSend } from './checker.ts'
 import { Consumer, KINDS, type Subscription } from './consumers.ts'
-import { DISK_BYTES, type Host, mqadmin, QUEUES } from './host.ts'
+import { DISK_BYTES, type Host, mqadmin, PAUSE_FROM, QUEUES } from './host.ts'
 
 /** The first fills the disks, the second has small messages, and the third has few. */
 const TOPICS = ['Uploads', 'Orders', 'Settings'] as const
@@ -13,11 +14,7 @@ export const EVERYTHING: Subscription = { topics: TOPICS, tag: '*' }
 const TAGS = ['a', 'b'] as const
 /** Time in which a group is sent the size of its disks, ms. */
 export const WRAP_MS = 40_000
-/**
- * Retention starts at 85 % of a disk, and sends are rejected above 90 %. A real disk needs minutes
- * for that, and these two seconds. So uploads wait at this fraction, but only for this time, ms.
- */
-const PAUSE_FROM = 0.865
+/** Uploads wait at `PAUSE_FROM` for at most this time, ms. */
 const RETENTION_MS = 10_000
 /** The disks are filled faster up to this fraction, which saves idle time. */
 export const FILLED = 0.6
@@ -31,6 +28,7 @@ const SETTING_PAUSE_MS = 15_000
 const CHANGE_MS = 24_000
 const CHECK_MS = 2_000
 const REGISTER_MS = 200
+const REMEDY = new RegExp(`releaseBacklog -g (\\S+) -t ${UPLOADS}`)
 
 /** Producers that wrap the disks, a group that keeps up, and consumers that come and go. */
 export class Applications {
@@ -102,7 +100,7 @@ export class Applications {
       const brokerNames = only === null ? this.#host.brokerNames() : [only]
       const body = Buffer.from(String(id).padEnd(only === null ? 0 : UPLOAD_BYTES))
       const outcome = await producers.send(tag, body, only)
-      if ('reason' in outcome) return availability.failed({ callMs, brokerNames, ...outcome })
+      if ('reason' in outcome) return await this.#failed(topic, { callMs, brokerNames, ...outcome })
       if (at !== null) this.#sent[at]! += UPLOAD_BYTES / DISK_BYTES
       availability.acknowledged({ id, topic, tag, ...outcome })
       availability.count('sends acknowledged')
@@ -122,6 +120,21 @@ export class Applications {
     }
     await Promise.all(lanes.map(sendAll))
     await producers.close()
+  }
+
+  /** Judges a failure. Releases a backlog that blocks uploads, if its group has stopped reading. */
+  async #failed(topic: string, send: FailedSend): Promise<void> {
+    const host = this.#host
+    const group = topic === UPLOADS ? REMEDY.exec(send.reason)?.[1] : undefined
+    host.availability.failed(group === undefined ? send : { ...send, debt: `${topic} ${group}` })
+    const visitor = this.#visitors.find(each => each.group === group)
+    if (visitor === undefined || visitor.reads(topic)) return
+    const line = `releaseBacklog -g ${group} -t ${topic}`
+    // The command fails while a broker group is down. The next rejection repeats the command.
+    await mqadmin(host, line, `operator-${send.brokerNames}`).then(
+      () => host.availability.count('backlogs released'),
+      (error: unknown) => host.log.add('STEP', 'mqadmin', String(error))
+    )
   }
 
   /** Returns how full the fullest disk of a group's running members is. */

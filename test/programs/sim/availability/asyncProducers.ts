@@ -1,3 +1,4 @@
+import type { MessageQueue } from '../../../../src/client/index.ts'
 import { sendCommand, TEMPLATE_TOPIC } from '../../../../src/client/send/sendRequest.ts'
 import { silentLogger } from '../../../../src/platform/index.ts'
 import {
@@ -30,6 +31,16 @@ interface Target {
 
 type Outcome =
   Pick<Sent, 'brokerName' | 'queueId'> | Pick<FailedSend, 'reason' | 'unreachable' | 'rejectedAt'>
+
+/** Returns the request that sends one message, without a send id. */
+export function sendOf(queue: MessageQueue, body: Buffer, propertiesText: string): RemotingCommand {
+  const parts = {
+    ...{ topic: queue.topic, body, uniqueKeys: '', sysFlag: 0, flag: 0, batch: false },
+    ...{ reply: false, bornTimestamp: 0, reconsumeTimes: 0, maxReconsumeTimes: null },
+    propertiesText
+  }
+  return sendCommand(parts, SENDER, queue)
+}
 
 /**
  * Many producers of one topic that send as Java's asynchronous ones do. Each keeps its route for
@@ -74,7 +85,8 @@ export class AsyncProducers {
       const { address } = target
       const queueId = this.#random.below(target.queues)
       try {
-        const command = this.#command(target, queueId, tag, body)
+        const queue = { topic: this.#topic, brokerName: target.brokerName, queueId }
+        const command = sendOf(queue, body, `TAGS\u0001${tag}\u0002`)
         const { code, remark } = await this.#invoke(address, command)
         if (code !== ResponseCode.SUCCESS)
           return { reason: `${address}: code ${code}, ${remark}`, rejectedAt: address }
@@ -87,16 +99,6 @@ export class AsyncProducers {
       }
     }
     return { reason: `no connection to ${unreachable.join(', ')}`, unreachable }
-  }
-
-  #command({ brokerName }: Target, queueId: number, tag: string, body: Buffer): RemotingCommand {
-    const topic = this.#topic
-    const parts = {
-      ...{ topic, body, uniqueKeys: '', sysFlag: 0, flag: 0, batch: false, reply: false },
-      ...{ bornTimestamp: 0, reconsumeTimes: 0, maxReconsumeTimes: null },
-      propertiesText: `TAGS\u0001${tag}\u0002`
-    }
-    return sendCommand(parts, SENDER, { topic, brokerName, queueId })
   }
 
   async #poll(): Promise<readonly Target[]> {

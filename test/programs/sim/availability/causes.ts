@@ -21,10 +21,8 @@ export const AFTERMATH_MS = {
   smallDisk: 0,
   /** A consumer group has offsets in a topic, and does not read it or has just begun to. */
   backlog: 15_000,
-  /** The same for a protected group. */
-  protectedBacklog: 15_000,
-  /** The backlog of a protected group spans most of the disks: a configured limit. */
-  limit: 15_000,
+  /** A consumer group is behind in a topic. Its subject is `topic group`. */
+  debt: 15_000,
   /**
    * A consumer was killed while it had locks or leases, which last for a minute. An orderly one
    * that closes during an outage cannot release its locks either.
@@ -53,7 +51,7 @@ const BACKLOG: readonly Cause[] = ['backlog', 'consumerKilled', 'shortRetention'
 /** The causes of conditions that must clear when their cause ends. No run may raise any other. */
 export const CAUSES_OF: Readonly<Record<string, readonly Cause[]>> = {
   // A member that returns gets the entries that it has missed before it applies their trims.
-  diskFull: ['limit', 'diskFault', 'memberDown'],
+  diskFull: ['diskFault', 'memberDown'],
   diskFillsUp: ['smallDisk', 'diskFault'],
   otherFilesFillDisk: ['diskFault'],
   diskTooSmall: ['diskFault'],
@@ -62,7 +60,7 @@ export const CAUSES_OF: Readonly<Record<string, readonly Cause[]>> = {
   writesFail: ['diskFault'],
   backlogHoldsLog: BACKLOG,
   backlogAtRisk: BACKLOG,
-  backlogFillsDisk: ['protectedBacklog', 'diskFault'],
+  backlogFillsDisk: BACKLOG,
   tieredUploadLag: ['bucketFault'],
   tieredBacklogFillsDisk: ['bucketFault'],
   objectStoreUnavailable: ['bucketFault'],

@@ -40,6 +40,8 @@ export interface FailedSend {
   readonly unreachable?: readonly string[]
   /** The address that has responded with an error. */
   readonly rejectedAt?: string
+  /** `topic group`, if its topic fills the disks, and the error names the group's backlog there. */
+  readonly debt?: string
   readonly reason: string
 }
 
@@ -134,7 +136,8 @@ export class Availability {
   }
 
   /** Judges a valid send that has failed. */
-  failed({ callMs, brokerNames, unreachable = [], rejectedAt = '', reason }: FailedSend): void {
+  failed(send: FailedSend): void {
+    const { callMs, brokerNames, unreachable = [], rejectedAt = '', debt = '', reason } = send
     const had = (cause: Cause) => (subject: string) => this.#endOf(cause, subject) >= callMs
     if (brokerNames.every(had('outage'))) this.count('send failed in an outage')
     else if (brokerNames.some(had('failover'))) this.count('send failed in a failover')
@@ -143,7 +146,7 @@ export class Availability {
     else if (had('deposed')(rejectedAt)) this.count('send failed at a deposed leader')
     else if (rejectedAt !== '' && had('memberWiped')(rejectedAt))
       this.count('send failed at a wiped member')
-    else if (had('limit')('')) this.count('send failed at a configured limit')
+    else if (had('debt')(debt)) this.count("send failed for its topic's backlog")
     else this.#fail(`a valid send fails, although a majority is healthy: ${reason}`)
   }
 

@@ -12,7 +12,7 @@ import { GATEWAY_GROUP } from '../../../../src/protocol/index.ts'
 import { QueueReader } from '../../../helpers/readers.ts'
 import { pause } from '../retry.ts'
 import { Progress } from './checker.ts'
-import type { Host } from './host.ts'
+import { type Host, NEW_TERM_MS } from './host.ts'
 
 export const KINDS = [
   'clustering',
@@ -51,6 +51,8 @@ export class Consumer {
   #running: { readonly client: Closable; readonly progress: Progress } | null = null
   /** By topic, the function that ends the group's backlog there. */
   readonly #backlogs = new Map<string, () => void>()
+  /** The same for its debts, which an operator can also end. */
+  readonly #debts = new Map<string, () => void>()
   /** The offsets that a pulling consumer keeps by itself, by queue. */
   readonly #offsets = new Map<string, number>()
   #topics: readonly string[] = []
@@ -94,7 +96,24 @@ export class Consumer {
     for (const topic of topics) {
       this.#backlogs.get(topic)?.()
       this.#backlogs.delete(topic)
+      this.endDebt(topic)
+      // A broadcaster is owed messages only while it is connected.
+      if (kind === 'broadcasting') {
+        host.availability.happened('backlog', group)
+        host.availability.happened('debt', `${topic} ${group}`)
+      }
     }
+  }
+
+  /** Returns whether it is running, and subscribes to a topic. */
+  reads(topic: string): boolean {
+    return this.isRunning && this.#topics.includes(topic)
+  }
+
+  /** Declares that the group no longer justifies the rejection of a topic's sends. */
+  endDebt(topic: string): void {
+    this.#debts.get(topic)?.()
+    this.#debts.delete(topic)
   }
 
   async stop(how: 'close' | 'kill'): Promise<void> {
@@ -113,13 +132,29 @@ export class Consumer {
         : this.kind === 'orderly' && availability.hadOutage(stoppedMs)
     if (keepsLocks) availability.happened('consumerKilled', this.group)
     this.#host.spawn(this.group)
+    if (this.kind === 'broadcasting') void this.#awaitedByNewLeader(this.#topics)
+  }
+
+  /** Declares the debts of a broadcaster that has gone, until no new leader may wait for it. */
+  async #awaitedByNewLeader(topics: readonly string[]): Promise<void> {
+    const host = this.#host
+    const { scheduler, availability } = host
+    const stoppedMs = scheduler.nowMs
+    const ends = topics.map(topic => availability.begin('debt', `${topic} ${this.group}`))
+    ends.push(availability.begin('backlog', this.group))
+    const lastMs = (): number =>
+      Math.max(stoppedMs, ...host.brokerNames().map(name => availability.recoveredMs(name)))
+    while (scheduler.nowMs < lastMs() + NEW_TERM_MS) await scheduler.delay(RETRY_MS)
+    for (const end of ends) end()
   }
 
   #fallBehind(): void {
     if (!COMMITTING.includes(this.kind)) return
-    for (const topic of this.#topics)
-      if (!this.#backlogs.has(topic))
-        this.#backlogs.set(topic, this.#host.availability.begin('backlog', this.group))
+    const { availability } = this.#host
+    for (const topic of this.#topics.filter(each => !this.#backlogs.has(each))) {
+      this.#backlogs.set(topic, availability.begin('backlog', this.group))
+      this.#debts.set(topic, availability.begin('debt', `${topic} ${this.group}`))
+    }
   }
 }
 

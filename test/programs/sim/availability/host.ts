@@ -8,6 +8,13 @@ import type { Availability } from './checker.ts'
 
 /** Size of each broker's disk. It has room for some fifty of the smallest segments. */
 export const DISK_BYTES = 4 * 1024 * 1024
+/**
+ * Retention starts at 85 % of a disk, and sends are rejected above 90 %. A real disk needs minutes
+ * for that, and these a second or two. So large sends wait for a while at this fraction.
+ */
+export const PAUSE_FROM = 0.865
+/** A new leader waits this long for consumers before it counts any as having left, ms. */
+export const NEW_TERM_MS = 40_000
 /** Queues of a topic in each broker group. */
 export const QUEUES = 2
 
@@ -27,15 +34,15 @@ export interface Host {
   fail(error: unknown): void
 }
 
-/** Runs a command, and rejects if it fails. */
-export async function mqadmin(host: Host, line: string): Promise<void> {
+/** Runs a command, and rejects if it fails. Each `machine` runs one at a time. */
+export async function mqadmin(host: Host, line: string, machine = 'operator'): Promise<void> {
   let text = ''
   const print = (more: string): void => {
     text += more
   }
   host.log.add('STEP', 'mqadmin', line)
   const env = { NAMESRV_ADDR: host.nameServers.join(';') }
-  const io = { platform: host.spawn('operator'), env, stdout: print, stderr: print }
+  const io = { platform: host.spawn(machine), env, stdout: print, stderr: print }
   if ((await runMqadmin(line.split(' '), io)) !== 0)
     throw new Error(`a valid command fails: mqadmin ${line}: ${text.trim()}`)
 }

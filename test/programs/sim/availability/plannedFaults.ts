@@ -14,7 +14,7 @@ const KINDS_OF: Partial<Record<Cause, readonly FaultKind[]>> = {
   ],
   damage: [
     ...(['bitRot', 'rotAtStart', 'hardCase', 'wipe', 'powerLoss', 'powerLossAll'] as const),
-    ...(['failWrite', 'failSync', 'failRead', 'killInElection'] as const)
+    ...(['failWrite', 'failSync', 'failRead', 'killInElection', 'powerLossInMove'] as const)
   ],
   clockFault: ['clockJump', 'clocksJump'],
   shortRetention: ['trim'],

@@ -9,7 +9,6 @@ import { ADVANCE_MS } from '../availability/checker.ts'
 import { Consumer } from '../availability/consumers.ts'
 import { DISK_BYTES, type Host, mqadmin } from '../availability/host.ts'
 import { CLUSTER, describe, type SimCluster } from '../cluster.ts'
-import type { Machine } from '../machine.ts'
 import type { Figures, RunCut, Scenario } from '../run.ts'
 import { addressOf, BrokerGroup } from './brokerGroup.ts'
 
@@ -48,7 +47,6 @@ export class HealthyRun implements Scenario {
     ]
     const groups = cluster.brokerMachines.map((_, at) => new BrokerGroup(cluster, at, sizes[at]!))
     this.#groups = groups
-    const machines = new Map<string, Machine>()
     this.#host = {
       ...{ scheduler, log, availability },
       nameServers: cluster.nameServerAddresses.split(';'),
@@ -56,13 +54,7 @@ export class HealthyRun implements Scenario {
       brokerNameAt: address =>
         groups.find(group => group.machines.some(({ ip }) => address.startsWith(`${ip}:`)))!.name,
       running: () => groups.flatMap(({ running }) => [...running]),
-      spawn(name) {
-        const machine =
-          machines.get(name) ?? cluster.addMachine(name, `10.1.0.${machines.size + 1}`)
-        machines.set(name, machine)
-        machine.kill()
-        return machine.spawn(process => cluster.network.of(process)).platform
-      },
+      spawn: name => cluster.respawn(name),
       fail: error => cluster.violation(describe(error))
     }
     this.#applications = new Applications(this.#host, random.fork('applications'))
@@ -86,7 +78,7 @@ export class HealthyRun implements Scenario {
     const endMs = scheduler.nowMs + EVENTS_MS
     for (let turn = 0; scheduler.nowMs < endMs; turn++) {
       await this.#nextEvent(turn)
-      await scheduler.delay(AFTERMATH_MS.limit + this.#random.below(5_000))
+      await scheduler.delay(AFTERMATH_MS.debt + this.#random.below(5_000))
     }
     // A consumer that the last event has stopped must become overdue.
     await scheduler.delay(ADVANCE_MS)
@@ -176,19 +168,15 @@ export class HealthyRun implements Scenario {
     for (const name of this.#lostNames.splice(0))
       await mqadmin(this.#host, `removeBrokerGroup -b ${name} --force`)
     await consumer.stop('close')
-    const ends = [availability.begin('protectedBacklog', PROTECTED_GROUP)]
-    await scheduler.delay(0.6 * WRAP_MS)
-    ends.push(availability.begin('limit'))
-    await scheduler.delay(random.between(0.5, 0.8) * WRAP_MS)
-    const remedy = random.pick(['consume', 'release', 'unprotect', 'delete'])
+    await scheduler.delay(random.between(1.1, 1.4) * WRAP_MS)
+    const remedy = random.pick(['consume', 'release', 'delete'])
     availability.count(`protected group: ${remedy}`)
     if (remedy === 'consume') await consumer.start(EVERYTHING)
     else this.#protected = null
     if (remedy === 'release')
       for (const topic of EVERYTHING.topics) await this.#command(`releaseBacklog -t ${topic}`)
-    if (remedy === 'unprotect') await this.#command('protectBacklog -e false')
     if (remedy === 'delete') await this.#command(`deleteSubGroup -c ${CLUSTER} -r true`)
-    for (const end of ends) end()
+    for (const topic of EVERYTHING.topics) consumer.endDebt(topic)
   }
 
   /** Runs a command for the protected group. */
