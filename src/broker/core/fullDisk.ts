@@ -71,7 +71,9 @@ export function featureLevelText({ tables }: Store): string {
 
 function lastValuesText({ store }: Needs): string {
   const total = store.tables.compacted.keptBytes
-  if (2 * total <= store.diskUsage.storedBytes) return ''
+  const { startPosition, committedPosition } = store.raft.log
+  // Beside a large moved backlog, the log may be a single segment.
+  if (2 * total <= committedPosition - startPosition || total <= store.segmentBytes) return ''
   return `. The log is full of last values of compacted topics (${bytesText(total)}), which are never deleted: add disk space, or delete such a topic`
 }
 
