@@ -185,8 +185,11 @@ export class Survey {
       const oldest = (hasLeft: boolean): number =>
         own.reduce((min, d) => (d.hasLeft === hasLeft ? Math.min(min, d.position) : min), NONE)
       const start = tables.firstKept(topic, queueId)
-      // This member cannot tell yet which messages the queue has before the log.
-      const owed = queue !== null && isUnbuilt(queue) ? start : oldest(false)
+      // Until the units before the log are built, the loss of a departed reader cannot be counted,
+      // so its messages stay. Consumed ones must still go: a new member that leads would otherwise
+      // move the whole log, and reject sends for a backlog that does not exist.
+      const keepsDeparted = queue !== null && isUnbuilt(queue)
+      const owed = keepsDeparted ? Math.min(oldest(false), oldest(true)) : oldest(false)
       const key = queue === null ? ALL_QUEUES : String(queueId)
       return { topic, key, queue, ...marksOf(start, unexpired, oldest(true), owed) }
     }

@@ -70,6 +70,32 @@ t.test('a missing file delays its readers, also over a restart, and loses nothin
   t.strictSame(await readAll(store, 'Payments', 0), payments)
 })
 
+t.test('consumed messages are not owed while the older units are being built', async t => {
+  const directory = t.testdir()
+  let store = await open(directory)
+  t.teardown(() => store.stop())
+  await sendPayments(store, 0, 120)
+  const [first] = await readAll(store, 'Payments', 0)
+  const offsets = [
+    { group: 'counter', topic: 'Clicks', queueId: 0, offset: 120 },
+    { group: 'ledger', topic: 'Payments', queueId: 0, offset: 0 },
+    { group: 'ledger', topic: 'Payments', queueId: 1, offset: 60 }
+  ]
+  await store.execute({ type: 'setOffsets', offsets })
+  await moveAll(store, { Payments: ALL, Clicks: ALL })
+  await store.stop()
+  // The missing file stops the indexing.
+  await rm((await movedPaths(directory)).at(-1)!)
+  store = await openFromSnapshot(directory)
+  const topics = new Map((await store.retention.topics()).map(facts => [facts.topic, facts]))
+  t.ok(store.isIndexing)
+  t.equal(topics.get('Clicks')!.owed, 0)
+  t.ok(topics.get('Clicks')!.idle > 0)
+  const [unread, consumed] = topics.get('Payments')!.queues
+  t.ok(unread!.owedFrom <= first!.physicalOffset)
+  t.equal(consumed!.owedFrom, Number.POSITIVE_INFINITY)
+})
+
 t.test('a queue begins after the messages that a later start has removed from a file', async t => {
   const directory = t.testdir()
   let store = await open(directory)
