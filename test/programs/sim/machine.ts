@@ -99,7 +99,7 @@ export class Machine {
       if (kind === 'read' && path.includes('/raft/data/')) this.logReads += 1
       const isUnfinished = path.startsWith(MOVED_DIRECTORY) && path.endsWith(UNFINISHED)
       if (kind === 'open' && isUnfinished && !this.disk.exists(path)) {
-        const isRewrite = this.disk.exists(path.slice(0, -UNFINISHED.length))
+        const isRewrite = this.disk.exists(path.slice(0, path.indexOf('.')))
         this.movedFiles[isRewrite ? 'rewrites' : 'moves'] += 1
         this.onMove?.()
       }
