@@ -152,6 +152,8 @@ t.test('a group whose log is trimmed and whose members change is whole in the en
     segmentBytes: 65_536,
     bodyBytesMax: 4_096,
     reservedMs: 300,
+    // Otherwise the messages of a group that lags would be moved, and none would be gone.
+    forcesCleaning: true,
     latencyMs: 0.2,
     syncMs: 1,
     pauseMs: 30
