@@ -1,16 +1,14 @@
 // tier: thorough (starts every server several times); needs: root, ip, curl
 /** What a client on another machine gets from each port, without credentials or with samples. */
-import { cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { bin, root } from './programs.ts'
-import { lacksNamespaces, Machine } from './twoMachines.ts'
+import { closedBy, lacksNamespaces, Machine } from './twoMachines.ts'
 
 const options = () => ({ skip: lacksNamespaces })
 const LOCAL = ['-n', 'localhost:9876']
 const NAME_SERVER = 9876
-const closedBy = (protocol: string, line = 'bindAddress=0.0.0.0'): RegExp =>
-  new RegExp(`^${protocol}: .*only its own machine.*add the line ${line} `)
 
 /** Starts a proxy, both gateways, a console and a container beside a broker. */
 function startOthers(server: Machine, argv: Record<string, string[]> = {}): Promise<unknown> {
@@ -155,22 +153,4 @@ t.test('a broker opens when it is told its published port, or by the image', opt
   await broker.ended
   await server.start('mqbroker', LOCAL, { LEDGERMQ_PROTECTED_MODE: 'off' })
   t.has(await other.probe(server), { 10911: 'remoting: served' })
-})
-
-t.test('no shipped file of a broker opens it', options(), async t => {
-  const names = readdirSync(join(root, 'conf'), { recursive: true, encoding: 'utf8' })
-  for (const name of names.filter(each => /\.(conf|properties)$/.test(each)).sort()) {
-    const text = readFileSync(join(root, 'conf', name), 'utf8')
-    if (!/^brokerName=/m.test(text)) continue
-    await t.test(name, async t => {
-      const [server, other] = await Machine.pair(t)
-      const file = server.file(text.replaceAll(/^(storePath\w+=)/gm, `$1${t.testdirName}/`))
-      await server.start('mqbroker', [...LOCAL, '-c', file], {
-        JAVA_OPT: '-Dtls.server.mode=disabled'
-      })
-      const outcomes = Object.entries(await other.probe(server))
-      t.equal(outcomes.length, 4)
-      for (const [port, outcome] of outcomes) t.match(outcome, closedBy('\\w+'), `port ${port}`)
-    })
-  }
 })

@@ -93,3 +93,7 @@ export class Machine {
     execFileSync('nsenter', this.#enter('ip', ...line.split(' ')))
   }
 }
+
+/** Matches the outcome of a probe that the protected mode has rejected, with the line to add. */
+export const closedBy = (protocol: string, line = 'bindAddress=0.0.0.0'): RegExp =>
+  new RegExp(`^${protocol}: .*only its own machine.*add the line ${line} `)
