@@ -169,7 +169,7 @@ export class Survey {
     }
     if (!keepsUnfinished(this.#settings)) return []
     const { start } = tables.visibility(topic)
-    if (timeToLiveMs(tables.topics.get(topic)) > reservedMs)
+    if (timeToLiveMs(tables.topics.get(topic)) > Math.max(0, reservedMs))
       return [{ ...debt, kind: 'reserveTime', position: Math.max(start, tables.firstKept(topic)) }]
     if (this.#settings.cleanFileForcibly !== false) return []
     const position = Math.max(start, expiredEnd, tables.firstKept(topic))

@@ -48,6 +48,8 @@ export class DiskShare {
     // An entry that does not fit into the rest of a segment leaves that unused.
     const endPosition = store.raft.log.committedPosition + 2 * store.pendingBytes
     if (bytes <= factor * (this.#capacityBytes - (endPosition - this.#keptFrom))) return true
+    // The feature level may have been raised since the last review.
+    if (!store.retention.mayRejectSends) return true
     // The only account may fill the disk.
     for (const account of ledger.accounts()) if (account !== name) return false
     return true
