@@ -32,8 +32,15 @@ export class MovedFixture extends Fixture {
       .paths()
       .find(each => each.includes(folder) && disk.contents(each).includes(body))!
     this.cluster.checker.damaged(machine)
+    this.cluster.mayEnd.add(machine)
     disk.corrupt(path, disk.contents(path).indexOf(body) + 100)
     return path
+  }
+
+  /** Deletes a file behind the back of a running member. */
+  delete(machine: Machine, path: string): void {
+    this.cluster.mayEnd.add(machine)
+    machine.disk.delete(path)
   }
 
   /** Restarts a member, and so empties its caches. */

@@ -27,7 +27,7 @@ t.test('a missing file is fetched without a read, after a start and while it run
     const isBack = (): boolean => filesOn(follower).length === files.length
     await f.restart(follower, () => follower.disk.delete(files[0]!))
     await f.until('the first file is back', isBack)
-    follower.disk.delete(files[1]!)
+    f.delete(follower, files[1]!)
     await f.until('the second file is back', isBack)
     t.strictSame(await f.paymentsOn(follower), ALL)
   })
@@ -75,7 +75,7 @@ t.test('a leader that cannot repair its file transfers the leadership', t =>
   onMoved(t, async f => {
     const leader = f.cluster.leader()!
     leader.disk.failNext('write', 'ENOSPC', { path: '.unfinished', times: 1_000 })
-    leader.disk.delete(filesOn(leader)[0]!)
+    f.delete(leader, filesOn(leader)[0]!)
     await f.until('another member leads', () => (f.cluster.leader() ?? leader) !== leader)
     t.strictSame(await f.paymentsOn(f.cluster.leader()!), ALL)
     leader.disk.failNoMore()
@@ -97,7 +97,7 @@ t.test('a write-off loses nothing if the members have different damage', t =>
   onMoved(t, async f => {
     const [missing, withoutContents, withoutBlock] = f.cluster.brokers
     const path = filesOn(missing!)[1]!
-    missing!.disk.delete(path)
+    f.delete(missing!, path)
     f.damage(withoutContents!, 13)
     withoutContents!.disk.corrupt(path, withoutContents!.disk.contents(path).length - 20)
     f.damage(withoutBlock!, 22)

@@ -11,7 +11,7 @@ import {
   retryTopic,
   SubscriptionData
 } from '../../../../../src/protocol/index.ts'
-import { movedPlatform, serving, startBroker, TestClient, until } from '../../../helpers.ts'
+import { eventually, movedPlatform, serving, startBroker, TestClient, until } from '../../../helpers.ts'
 
 const SQL92 = 'SQL92'
 const classFilterFlag = 8
@@ -100,6 +100,8 @@ t.test('expressions in pulls and of groups', async t => {
     await member.heartbeat('GF', { F: { expression: 'n > 8', type: SQL92, version: 4 } })
     t.strictSame(numbers(await pull(5)), ['m0', 'm1'], 'an older one is ignored')
     await member.heartbeat('GF', { F: { expression: 'n > 8', type: SQL92, version: 6 } })
+    // Pulls wait at the messages of the former filter until the log has its removal.
+    await eventually(async () => numbers(await pull(6)).length > 0)
     t.strictSame(numbers(await pull(6)), ['m9'])
     await member.heartbeat('GF', { F: { expression: 'n >', type: SQL92, version: 7 } })
     const missing = await pull(7)
