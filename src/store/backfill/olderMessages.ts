@@ -6,7 +6,7 @@ import { scanSegment } from '../moved/movedScan.ts'
 import { belongsToQueue, type StoredMessageView } from '../storedMessageView.ts'
 import { tagsHash } from '../tagsCode.ts'
 
-/** What a consume queue needs to know about a message. It is valid only during its visit. */
+/** The fields of a message that a consume queue needs. They are valid only during its visit. */
 export interface OlderMessage {
   readonly topic: Uint8Array
   readonly queueId: number

@@ -13,7 +13,7 @@ const WINDOW_FRACTION = 0.1
 const GROUPS_MAX = 100
 /** Topics that are named for each group. */
 const TOPICS_MAX = 3
-/** What stands for the reader of a debt that has none. */
+/** The text that replaces the reader's name for a debt without a reader. */
 const CAUSES: Partial<Record<Debt['kind'], string>> = {
   window: 'deduplication windows',
   reserveTime: 'reserve.time',

@@ -1,4 +1,4 @@
-/** What each topic stores, for the overview and the metrics. It is measured on demand. */
+/** Measures each topic's storage on demand, for the overview and the metrics. */
 import { PeriodicTask, withUptimeTimeout } from '../../../platform/index.ts'
 import {
   DLQ_PREFIX,

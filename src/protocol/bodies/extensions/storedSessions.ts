@@ -1,5 +1,5 @@
 /**
- * What brokers and tools read of the gateways' values: which messages the subscribers still need.
+ * Brokers and tools read from the gateways' values which messages the subscribers still need.
  * Their positions are no consumer offsets.
  */
 import { isDrainCopy } from './drain.ts'

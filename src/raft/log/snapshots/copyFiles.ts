@@ -1,4 +1,4 @@
-/** What the parts of a snapshot's copy have in common (copy.ts, movedCopy.ts). */
+/** Definitions that the parts of a snapshot's copy share (copy.ts, movedCopy.ts). */
 import { crc32 } from 'node:zlib'
 import type { DiskFile } from '../../../platform/index.ts'
 

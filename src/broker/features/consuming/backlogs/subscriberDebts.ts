@@ -38,7 +38,7 @@ interface Reader {
   offset: number
 }
 
-/** What is left of the limits of a pass. */
+/** The remaining limits of a pass. */
 interface Allowance {
   messages: number
   readonly endMs: number
@@ -196,7 +196,7 @@ export class SubscriberDebts {
       searched.find(({ reader, filter }) => reader.offset <= offset && matches(filter, mqttTopic))
         ?.reader
     const [reached, owed] = await this.#search(queue, first, end, selects, allowance)
-    // Of two readers with one filter, the older one's range serves both.
+    // The older reader's range also serves a newer one with the same filter.
     for (const { reader, filter, from } of searched.sort((a, b) => b.from - a.from)) {
       reader.offset = Math.max(reader.offset, reached)
       if (reader.offset > from)

@@ -14,7 +14,7 @@ interface Pulls extends GroupProgress {
   mayHaveMembers(topic: string, group: string): boolean
 }
 
-/** What tracks the groups of each recorded mode. */
+/** The tracker of the groups in each recorded mode. */
 type ModesByName = Record<Exclude<Mode, 'pull' | 'mixed'>, DeliveryMode> & { readonly pull: Pulls }
 
 /** The modes with state of their own come first, because they also accept ordered pops. */
