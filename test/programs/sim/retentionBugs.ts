@@ -45,7 +45,7 @@ export const RETENTION_BUGS: readonly Mutant[] = [
   ]),
   bug('O8', 'a long reserve.time is no debt', [
     'retention/survey',
-    'timeToLiveMs(tables.topics.get(topic)) > reservedMs',
+    'timeToLiveMs(tables.topics.get(topic)) > Math.max(0, reservedMs)',
     'false'
   ]),
   bug('O9', "a queue's start replaces those of its topic's other queues", [

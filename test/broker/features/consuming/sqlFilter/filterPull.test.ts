@@ -11,7 +11,14 @@ import {
   retryTopic,
   SubscriptionData
 } from '../../../../../src/protocol/index.ts'
-import { eventually, movedPlatform, serving, startBroker, TestClient, until } from '../../../helpers.ts'
+import {
+  eventually,
+  movedPlatform,
+  serving,
+  startBroker,
+  TestClient,
+  until
+} from '../../../helpers.ts'
 
 const SQL92 = 'SQL92'
 const classFilterFlag = 8
