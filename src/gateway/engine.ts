@@ -160,7 +160,8 @@ export class Engine {
       const message = { topic, spread: 0, ...born, properties, body: Buffer.from(signed) }
       this.#storages?.locate(topic, 0).storage.send({ ...message, account: ITSELF }, [], null)
     }
-    const { secretKey: secret = '', previousSecretKey: previousSecret } = this.#settings
+    const { peerSecret, secretKey = '', previousSecretKey: previousSecret } = this.#settings
+    const secret = peerSecret || secretKey
     return new GatewayNotices({ id, topic, secret, previousSecret, clock, store })
   }
 

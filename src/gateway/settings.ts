@@ -34,9 +34,13 @@ export const gatewayKeys = {
     )
   ),
   secretKey: passwordKey('start', 'Secret of accessKey.'),
+  peerSecret: passwordKey(
+    'start',
+    'Signs the messages between the gateways of a protocol, so all need the same. Default: secretKey.'
+  ),
   previousSecretKey: passwordKey(
     'start',
-    'The secret that secretKey replaces, while other gateways still have it.'
+    'The former value of peerSecret, or of secretKey without it, while other gateways still have it.'
   )
 } as const satisfies Keys
 
@@ -47,6 +51,7 @@ export interface GatewaySettings {
   readonly bindAddress: string
   readonly accessKey?: string | undefined
   readonly secretKey?: string | undefined
+  readonly peerSecret?: string | undefined
   readonly previousSecretKey?: string | undefined
 }
 
@@ -61,6 +66,7 @@ export function gatewaySettingsOf({
     bindAddress: values.bindAddress,
     accessKey: given('accessKey'),
     secretKey: given('secretKey'),
+    peerSecret: given('peerSecret'),
     previousSecretKey: given('previousSecretKey')
   }
 }

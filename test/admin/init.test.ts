@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { runMqadmin } from '../../src/admin/index.ts'
+import { updatedText } from '../../src/admin/init/templates.ts'
 import { readTlsSettings } from '../../src/launch/startup/tlsSettings.ts'
 import { assertTrustIsChosen } from '../../src/launch/startup/tlsTrust.ts'
 import { createRealPlatform, issueCertificate, makeAuthority } from '../../src/platform/index.ts'
@@ -92,6 +93,42 @@ t.test('each machine gets its own files, and no key of an authority', async t =>
   t.throws(() => assertTrustIsChosen(withoutAuthority), /trustCertPath/)
   await init(THREE, 'other')
   t.notMatch(read('other/cluster.json'), passwords.admin)
+})
+
+t.test('each proxy, gateway and console has its own account, which the brokers create', async t => {
+  const { init, read } = workstation(t)
+  await init(THREE)
+  const broker = read('prod/10.0.0.13/conf/broker.conf')
+  await init('--with proxy,mqtt,amqp')
+  t.equal(read('prod/10.0.0.13/conf/broker.conf'), broker, 'later gateways change no broker')
+  const setting = (path: string, key: string): string | undefined =>
+    new RegExp(`^${key}=(.*)`, 'm').exec(read(`prod/${path}`))?.[1]
+  const accountIn = (path: string, prefix = '') => ({
+    accessKey: setting(path, `${prefix}accessKey`),
+    secretKey: setting(path, `${prefix}secretKey`)
+  })
+  const accounts = ['10.0.0.11/conf', '10.0.0.12/conf'].flatMap(conf => [
+    JSON.parse(
+      JSON.parse(read(`prod/${conf}/rmq-proxy.json`)).innerClientAuthenticationCredentials
+    ),
+    accountIn(`${conf}/mqtt.conf`),
+    accountIn(`${conf}/amqp.conf`)
+  ])
+  accounts.push(accountIn('10.0.0.11/conf/console.properties', 'rocketmq.config.'))
+  t.equal(new Set(accounts.flatMap(Object.values)).size, 14)
+  t.strictSame(
+    Object.fromEntries(accounts.map(each => [each.accessKey, each.secretKey])),
+    JSON.parse(setting('10.0.0.13/conf/broker.conf', 'serverCredentials')!)
+  )
+  const { peerSecret } = JSON.parse(read('prod/cluster.json'))
+  for (const host of [11, 12])
+    t.equal(setting(`10.0.0.${host}/conf/mqtt.conf`, 'peerSecret'), peerSecret)
+})
+
+t.test('a file of an earlier version gets an optional setting once it has a value', async t => {
+  const update = (current: string) => updatedText(current, 'a=1\n#b=\n', 'a=1\nb=2\n')
+  t.strictSame(update('a=1\n'), { text: 'a=1\nb=2\n', missed: [] })
+  t.strictSame(update('b=3\na=1\n'), { text: 'b=3\na=1\n', missed: ['b=2'] })
 })
 
 t.test('another run keeps secrets and edits, and restores a missing file', async t => {

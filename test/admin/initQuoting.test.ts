@@ -45,7 +45,8 @@ async function init(directory: string, ...words: string[]) {
 
 function setPasswords(directory: string, password: string): void {
   const passwords = { admin: password, inner: password, console: password }
-  const layout = { ...JSON.parse(read(directory, 'cluster.json')), passwords }
+  const serverPasswords = { 'mqtt-1': password, 'console-1': password }
+  const layout = { ...JSON.parse(read(directory, 'cluster.json')), passwords, serverPasswords }
   writeFileSync(join(directory, 'cluster.json'), JSON.stringify(layout))
 }
 
@@ -75,6 +76,7 @@ for (const [index, value] of VALUES.entries())
       t.equal(JSON.parse(server.get('initAuthenticationUser')!).password, value)
       t.equal(JSON.parse(server.get('innerClientAuthenticationCredentials')!).secretKey, value)
     }
+    t.equal(JSON.parse(broker.get('serverCredentials')!)['mqtt-1'], value)
     t.equal(readSettings(read(folder, 'conf/mqtt.conf'), mqttKeys).get('secretKey'), value)
     const settings = readSettings(read(folder, 'conf/console.properties'), consoleKeys)
     t.equal(settings.get('rocketmq.config.secretKey'), value)

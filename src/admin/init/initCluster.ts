@@ -20,7 +20,8 @@ import {
   type Machine,
   machinesOf,
   membersFor,
-  parseMachine
+  parseMachine,
+  SERVER_ACCOUNTS
 } from './layout.ts'
 import { DEFAULT_CLUSTER, machineFiles, prometheusFile, updatedText } from './templates.ts'
 
@@ -139,13 +140,15 @@ async function readLayout(draft: Draft): Promise<Layout | null> {
 
 function layoutFor({ random }: Platform, request: InitRequest, old: Layout | null): Layout {
   const password = (): string => random.bytes(PASSWORD_BYTES).toString('hex')
-  const base = old ?? {
+  const base: Layout = old ?? {
     clusterName: request.clusterName ?? DEFAULT_CLUSTER,
     groups: {},
     gateways: [],
     aliases: [],
     inPlace: request.inPlace === true,
     passwords: { admin: password(), inner: password(), console: password() },
+    serverPasswords: Object.fromEntries(SERVER_ACCOUNTS.map(name => [name, password()])),
+    peerSecret: password(),
     secretsKey: random.bytes(KEY_BYTES).toString('base64')
   }
   if ((request.clusterName ?? base.clusterName) !== base.clusterName)

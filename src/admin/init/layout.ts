@@ -1,5 +1,6 @@
 /** The machines and services of a cluster that `mqadmin init` has written. */
 import { isLoopback } from '../../platform/index.ts'
+import type { Credentials } from '../../protocol/index.ts'
 import { CommandError } from '../cli/errors.ts'
 
 /** Default ports. Each is named after its setting, except the first four. */
@@ -27,6 +28,15 @@ const MACHINE = /^(\[[\da-f:.]+\]|\w(?:[\w.-]*\w)?)(?::(\d+))?$/
 export const GATEWAYS = ['proxy', 'mqtt', 'amqp'] as const
 export type Gateway = (typeof GATEWAYS)[number]
 
+/**
+ * The accounts of proxies, gateways and the console. The brokers create all of them at once, so a
+ * gateway that is added later is admitted without a restart of the brokers.
+ */
+export const SERVER_ACCOUNTS: readonly string[] = [
+  ...GATEWAYS.flatMap(name => [`${name}-1`, `${name}-2`]),
+  'console-1'
+]
+
 /** The content of cluster.json. */
 export interface Layout {
   readonly clusterName: string
@@ -38,6 +48,13 @@ export interface Layout {
   /** Whether the servers run in their folders, without the install script. */
   readonly inPlace: boolean
   readonly passwords: { readonly admin: string; readonly inner: string; readonly console: string }
+  /**
+   * The passwords of `SERVER_ACCOUNTS`. A directory of 0.6.0 has none: its brokers do not know these
+   * accounts, so all its servers use `inner`.
+   */
+  readonly serverPasswords?: Readonly<Record<string, string>>
+  /** Signs the messages between gateways. It is present together with `serverPasswords`. */
+  readonly peerSecret?: string
   /** The content of secrets.key. */
   readonly secretsKey: string
 }
@@ -96,6 +113,20 @@ export function machinesOf({ groups, gateways }: Layout): Machine[] {
       ]
     }
   })
+}
+
+/** Returns the account with which a service of this machine signs its requests to the brokers. */
+export function accountOf(
+  layout: Layout,
+  machine: Machine,
+  service: Gateway | 'console'
+): Credentials {
+  const peers = machinesOf(layout).filter(({ services }) => services.includes(service))
+  const accessKey = `${service}-${peers.findIndex(({ address }) => address === machine.address) + 1}`
+  const secretKey = layout.serverPasswords?.[accessKey]
+  return secretKey === undefined
+    ? { accessKey: 'inner', secretKey: layout.passwords.inner }
+    : { accessKey, secretKey }
 }
 
 export function portOf({ portOffset }: Machine, name: PortName): number {

@@ -8,13 +8,14 @@ import type { Layout } from './layout.ts'
 const UNWRITABLE = /[\p{Cc}\p{Noncharacter_Code_Point}]/u
 
 /** @throws CommandError if a server could not read the directory or a password from its files. */
-export function checkWritable({ inPlace, passwords }: Layout, directory: string): void {
+export function checkWritable(layout: Layout, directory: string): void {
+  const { inPlace, passwords, serverPasswords } = layout
   if (inPlace && UNWRITABLE.test(directory))
     throw new CommandError(
       `${JSON.stringify(directory)} has a control character, which the servers' files cannot name: choose another directory`
     )
   // The operator may have changed them. Servers trim their settings.
-  for (const [account, password] of Object.entries(passwords))
+  for (const [account, password] of Object.entries({ ...passwords, ...serverPasswords }))
     if (String(password).trim() !== password || password === '' || UNWRITABLE.test(password))
       throw new CommandError(
         `the password of ${account} in cluster.json must be a string without control characters, and without spaces at its ends`

@@ -4,8 +4,10 @@
  */
 
 import {
+  accountOf,
   addressesOf,
   addressOf,
+  type Gateway,
   type Layout,
   type Machine,
   machinesOf,
@@ -32,10 +34,15 @@ export function machineFiles(
   const admin = JSON.stringify({ username: 'admin', password: passwords.admin })
   const accounts = `initAuthenticationUser=${propertyValue(admin)}
 innerClientAuthenticationCredentials=${propertyValue(inner)}`
-  const gateway = `${KEYS}
+  const ownAccount = (service: Gateway | 'console', prefix: string = ''): string => {
+    const { accessKey, secretKey } = accountOf(layout, machine, service)
+    return `${prefix}accessKey=${accessKey}\n${prefix}secretKey=${propertyValue(secretKey)}`
+  }
+  const gateway = (service: Gateway): string => `${KEYS}
 # The gateway's own account. Its clients log in with theirs.
-accessKey=inner
-secretKey=${propertyValue(passwords.inner)}`
+${ownAccount(service)}`
+  const peerSecret = `# Gateways sign their messages to each other with it.
+${optional('peerSecret', layout.peerSecret)}`
   // A default port is left as a comment.
   const port = (name: PortName, key: string = name): string =>
     `${machine.portOffset === 0 ? '#' : ''}${key}=${portOf(machine, name)}`
@@ -83,7 +90,10 @@ ${accounts}
 secretsKeyPath=${conf}/secrets.key
 
 metricsExporterType=PROM
-${port('metricsPromExporterPort')}`
+${port('metricsPromExporterPort')}
+
+# The accounts of proxies, gateways and the console.
+${optional('serverCredentials', JSON.stringify(layout.serverPasswords))}`
     },
     namesrv: {
       'conf/namesrv.conf': `${KEYS}
@@ -97,8 +107,7 @@ ${accounts}`
 ${port('console', 'server.port')}
 rocketmq.config.loginRequired=true
 # The console's own account at the brokers.
-rocketmq.config.accessKey=inner
-rocketmq.config.secretKey=${propertyValue(passwords.inner)}`,
+${ownAccount('console', 'rocketmq.config.')}`,
       'rocketmq-console/data/users.properties': `# Logins of the console: name=password, with ",1" for an administrator.
 admin=${propertyValue(passwords.console)},1`
     },
@@ -107,22 +116,28 @@ admin=${propertyValue(passwords.console)},1`
         {
           grpcServerPort: portOf(machine, 'grpcServerPort'),
           remotingListenPort: portOf(machine, 'remotingListenPort'),
-          innerClientAuthenticationCredentials: inner
+          innerClientAuthenticationCredentials: JSON.stringify(accountOf(layout, machine, 'proxy'))
         },
         null,
         2
       )
     },
     mqtt: {
-      'conf/mqtt.conf': `${gateway}
+      'conf/mqtt.conf': `${gateway('mqtt')}
 ${port('mqttPort')}
 ${port('mqttTlsPort')}
-${port('mqttWebSocketPort')}`
+${port('mqttWebSocketPort')}
+${peerSecret}`
     },
-    amqp: { 'conf/amqp.conf': `${gateway}\n${port('amqpPort')}` }
+    amqp: { 'conf/amqp.conf': `${gateway('amqp')}\n${port('amqpPort')}\n${peerSecret}` }
   }
   const files = [common, ...machine.services.map(service => byService[service])]
   return new Map(files.flatMap(Object.entries).map(([path, text]) => [path, `${text}\n`]))
+}
+
+/** Returns the line of a setting, which is a comment while the setting has no value. */
+function optional(key: string, value: string | undefined): string {
+  return value === undefined ? `#${key}=` : `${key}=${propertyValue(value)}`
 }
 
 /** Returns prometheus.yml. */
@@ -159,7 +174,11 @@ export function updatedText(
       isUnchanged ? isUnquotedForm(each, line) : isSameUnquoted(each, former)
     )
     if (at >= 0) lines[at] = line
-    else if (!isUnchanged) missed.push(line)
+    else if (isUnchanged) continue
+    // A file of an earlier version lacks the comment that stands for an optional setting.
+    else if (/^#\w+=$/.test(former) && !lines.some(each => each.startsWith(former.slice(1))))
+      lines.splice(lines.at(-1) === '' ? -1 : lines.length, 0, line)
+    else missed.push(line)
   }
   return { text: lines.join(newline), missed }
 }

@@ -50,5 +50,9 @@ export const authKeys = {
       'start',
       'A second super user: {"accessKey":"…","secretKey":"…"}. The broker signs its requests to name servers and other groups with it.'
     )
+  ),
+  serverCredentials: passwordKey(
+    'start',
+    'Super users for proxies, gateways and consoles, each created once: {"proxy-1":"<password>",…}.'
   )
 } as const satisfies Keys

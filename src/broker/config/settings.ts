@@ -6,7 +6,8 @@ import {
   initialUsers,
   innerCredentials,
   isNumeric,
-  namesIn
+  namesIn,
+  serverUsers
 } from '../../protocol/index.ts'
 import type { RetentionSettings } from '../../store/index.ts'
 import { parseDelayLevels } from './delayLevels.ts'
@@ -86,6 +87,8 @@ export interface Settings extends Readonly<Omit<RetentionSettings, 'cleanInterva
   readonly traceOn: string
   readonly regionId: string
   readonly initialUsers: readonly InitialUser[]
+  /** The accounts of proxies, gateways and consoles. */
+  readonly serverUsers: readonly InitialUser[]
   /** Signs requests to other brokers; null if `innerClientAuthenticationCredentials` is not set. */
   readonly innerCredentials: Credentials | null
 }
@@ -346,6 +349,7 @@ export function compileSettings(values: ConfigValues, platform: Platform): Setti
     traceOn: String(values.traceOn),
     regionId: values.regionId,
     initialUsers: initialUsers(values, problems),
+    serverUsers: serverUsers(values.serverCredentials, problems),
     innerCredentials: innerCredentials(values)
   }
   if (problems.length > 0) throw new ConfigError(problems)

@@ -48,6 +48,22 @@ export function innerCredentials(values: ConfigValues): Credentials | null {
   return inner === undefined ? null : { accessKey: inner.username, secretKey: inner.password }
 }
 
+/** Reads the brokers' `serverCredentials`. A problem is described without the passwords. */
+export function serverUsers(text: string, problems: string[]): InitialUser[] {
+  if (text.trim() === '') return []
+  try {
+    const parsed: unknown = JSON.parse(text)
+    const entries = Object.entries(parsed as Record<string, string>)
+    const isFilled = (each: unknown): boolean => typeof each === 'string' && each.trim() !== ''
+    if (typeof parsed === 'object' && !Array.isArray(parsed) && entries.flat().every(isFilled))
+      return entries.map(([username, password]) => ({ username, password }))
+  } catch {
+    // Reported below.
+  }
+  problems.push('serverCredentials: use {"<account>":"<password>",…}')
+  return []
+}
+
 /** Returns the digests by which servers compare the valid passwords of a super user. */
 export function passwordDigests(name: string, ...passwords: (string | undefined)[]): string[] {
   return passwords.flatMap(password =>

@@ -315,6 +315,16 @@ t.test('secrets that nothing needs are shown to nobody', async t => {
   t.match(lines, 'objectStoreAccessKey=\n')
 })
 
+t.test('serverCredentials names accounts, and a bad value is rejected unseen', async t => {
+  const { settings } = load([['serverCredentials', '{"proxy-1":"a","mqtt-1":"b"}']])
+  t.strictSame(settings.serverUsers, [
+    { username: 'proxy-1', password: 'a' },
+    { username: 'mqtt-1', password: 'b' }
+  ])
+  for (const text of ['hunter2', '"hunter2"', '["hunter2"]', '{"a":1}', '{"":"hunter2"}', 'null'])
+    t.throws(() => load([['serverCredentials', text]]), /^(?!.*hunter2).*serverCredentials: use/s)
+})
+
 t.test('every key of the original is known', async t => {
   const recorded = readFileSync('test/vectors/mqadmin/getBrokerConfig.txt', 'utf8')
   const entries = [...recorded.matchAll(/^(\w+) += (.*)$/gm)].map(

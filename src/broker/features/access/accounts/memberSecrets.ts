@@ -95,7 +95,7 @@ export class MemberSecrets implements PeerGuard, Feature {
     const ofFile = initialUsers
       .filter(({ username }) => this.#trustsFile(username))
       .flatMap(({ password, previousPassword }) => [password, previousPassword])
-    const others = access?.names() ?? auth.users('').map(({ username }) => username)
+    const others = access?.names() ?? auth.namesWithoutServers()
     const names = [...initialUsers.map(({ username }) => username), ...others.sort(compareText)]
     const ofLog = gate.superPasswords(names)
     return [...new Set([...ofFile, ...ofLog])].flatMap(password => password || [])

@@ -173,6 +173,12 @@ export class AuthService implements Accounts {
     return names.sort(compareText).flatMap(name => this.user(name) ?? [])
   }
 
+  /** Returns the names of all users except the accounts of proxies, gateways and consoles. */
+  namesWithoutServers(): string[] {
+    const servers = new Set(this.#broker.config.settings.serverUsers.map(each => each.username))
+    return this.users('').flatMap(({ username }) => (servers.has(username) ? [] : username))
+  }
+
   /** Returns a subject's policies as they were given. */
   acl(subject: string): AclInfo | undefined {
     return ACLS.get(this.#broker.store.tables, subject)
@@ -291,7 +297,8 @@ export class AuthService implements Accounts {
   /** Creates the configured users that have never existed. Called by a new leader. */
   async ensureInitialUsers(created: (username: string) => void): Promise<void> {
     const { term, clusterMetadata } = this.#broker
-    for (const { username, password } of this.#broker.config.settings.initialUsers) {
+    const { initialUsers, serverUsers } = this.#broker.config.settings
+    for (const { username, password } of [...initialUsers, ...serverUsers]) {
       if (this.wasInitialUser(username)) continue
       const value = userValue(parseUser({ username, password, userType: 'Super' }))
       if (await clusterMetadata.initialize(term, USER, username, value)) created(username)

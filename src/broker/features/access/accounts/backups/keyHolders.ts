@@ -17,7 +17,10 @@ export function keyHoldersOf({ auth, access, config }: SecurityContext): KeyHold
   const all =
     raftSecret === '' ? [] : [{ name: 'raftSecret', password: raftSecret, isInFile: true }]
   const accounts = [
-    ...auth.users('').flatMap(({ username, isSuper }) => (isSuper && auth.find(username)) || []),
+    // The number of holders is limited, and the servers' accounts must not displace an operator's.
+    ...auth
+      .namesWithoutServers()
+      .flatMap(name => (auth.user(name)?.isSuper && auth.find(name)) || []),
     ...(access?.names() ?? []).flatMap(name => access?.find(name) ?? [])
   ]
   for (const { name, isSuper, enabled, secretKey, previous } of accounts) {
