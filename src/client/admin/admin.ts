@@ -1,5 +1,12 @@
 import { pause } from '../../platform/index.ts'
-import { RequestCode, request, textsOf } from '../../protocol/index.ts'
+import {
+  RequestCode,
+  ResponseCode,
+  request,
+  type TopicAttribute,
+  type TopicConfig,
+  textsOf
+} from '../../protocol/index.ts'
 import { type Caller, succeeded } from '../cluster/caller.ts'
 import { ClientInstance } from '../cluster/instance.ts'
 import type { Requester } from '../cluster/requester.ts'
@@ -10,7 +17,7 @@ import {
   type TopicRoute,
   withoutReplaced
 } from '../cluster/route.ts'
-import { ClientError, throwAll } from '../errors.ts'
+import { ClientError, isRejection, throwAll } from '../errors.ts'
 import { type ClientOptions, resolveOptions } from '../options.ts'
 import { AccessAdmin } from './adminAccess.ts'
 import { AuthAdmin } from './adminAuth.ts'
@@ -22,6 +29,7 @@ import { OffsetAdmin } from './adminOffsets.ts'
 import { QuotaAdmin } from './adminQuotas.ts'
 import { TopicAdmin } from './adminTopics.ts'
 import { TrackingAdmin } from './adminTracking.ts'
+import { attributeChangesOf, checkNames, type GroupChange, type TopicChange } from './changes.ts'
 import { absenceText, groupsIn, isMissing } from './membership.ts'
 
 /** Longer than the minute after which a broker gives up on a commit and says so, ms. */
@@ -38,16 +46,6 @@ const ELECTION_POLL_MS = 200
 
 const SHARED = Symbol('shared client')
 type SharingOptions = ClientOptions & { [SHARED]?: ClientInstance }
-
-/** The names of a topic's attributes. */
-export type TopicAttribute =
-  | 'message.type'
-  | 'order.by'
-  | 'order.keyless'
-  | 'cleanup.policy'
-  | 'queue.type'
-  | 'reserve.time'
-  | 'lite.topic.expiration'
 
 /**
  * Administers name servers and brokers. The calls are grouped by subject. Those that address a
@@ -150,7 +148,7 @@ export class Admin {
    * @example
    * ```ts
    * for await (const leader of admin.eachLeader('DefaultCluster'))
-   *   await admin.topics.putGroup(leader, { groupName: 'billing' })
+   *   await admin.topics.changeGroup(leader, 'billing', { retryMaxTimes: 5 })
    * ```
    */
   async *eachLeader(
@@ -232,10 +230,9 @@ export class Admin {
 
   /**
    * Creates the topic on the leaders of all broker groups of a cluster, then waits until a name
-   * server has its route.
+   * server has its route. If the topic exists, only the given settings change.
    *
-   * @throws {@link ClientError} as for `eachLeader` and `topics.put`; `NO_ROUTE` if the route does
-   *   not appear within 5 s.
+   * @throws {@link ClientError} as for `changeTopic`.
    *
    * @example
    * ```ts
@@ -253,18 +250,62 @@ export class Admin {
       attributes?: { readonly [Name in TopicAttribute as Name | `+${Name}` | `-${Name}`]?: string }
     } = {}
   ): Promise<void> {
-    const queues = settings.queues ?? 8
-    const errors = await this.#atLeaders(cluster, address =>
-      this.topics.put(address, {
-        topicName: topic,
-        readQueueNums: queues,
-        writeQueueNums: queues,
-        perm: settings.perm ?? 6,
-        attributes: new Map(Object.entries((settings.attributes ?? {}) as Record<string, string>))
-      })
+    checkNames('topic', settings, ['queues', 'perm', 'attributes'])
+    const { queues, perm, attributes = {} } = settings
+    await this.changeTopic(cluster, topic, {
+      readQueueNums: queues,
+      writeQueueNums: queues,
+      perm,
+      attributes: attributeChangesOf(Object.entries(attributes))
+    })
+  }
+
+  /**
+   * Changes the named settings of a topic in all broker groups of a cluster, and keeps all others.
+   * A broker group without the topic creates it, with the settings that it has in the others.
+   *
+   * @throws {@link ClientError} as for `eachLeader` and `topics.change`; `NO_ROUTE` if the route
+   *   does not appear within 5 s.
+   *
+   * @example
+   * ```ts
+   * await admin.changeTopic('DefaultCluster', 'Orders', { attributes: { 'reserve.time': '72' } })
+   * ```
+   */
+  async changeTopic(cluster: string, topic: string, change: TopicChange): Promise<void> {
+    const initial = await this.topicInCluster(cluster, topic)
+    throwAll(
+      await this.#atLeaders(cluster, at => this.topics.change(at, topic, change, { initial }))
     )
-    throwAll(errors)
     await this.#waitForRoute(topic)
+  }
+
+  /**
+   * Changes the named settings of a consumer group in all broker groups of a cluster, and keeps all
+   * others. A missing group is created.
+   *
+   * @throws {@link ClientError} as for `eachLeader` and `topics.changeGroup`.
+   */
+  async changeGroup(cluster: string, group: string, change: GroupChange): Promise<void> {
+    throwAll(await this.#atLeaders(cluster, at => this.topics.changeGroup(at, group, change)))
+  }
+
+  /**
+   * Returns the topic's settings at the first broker group of the cluster that has it and responds.
+   * @internal
+   */
+  async topicInCluster(cluster: string, topic: string): Promise<TopicConfig | undefined> {
+    const route = await this.route(topic).catch(error => {
+      if (isRejection(error, ResponseCode.TOPIC_NOT_EXIST)) return null
+      throw error
+    })
+    for (const group of route?.brokers ?? []) {
+      const address = group.cluster === cluster ? anyAddress(group) : null
+      // The change reports a broker that fails.
+      const config = address && (await this.topics.find(address, topic).catch(() => null))
+      if (config) return config
+    }
+    return undefined
   }
 
   /**

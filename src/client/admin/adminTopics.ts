@@ -1,20 +1,119 @@
 import {
   type FieldsOf,
   RequestCode,
+  ResponseCode,
   SubscriptionGroupConfig,
   TopicConfig,
   TopicQueueMappingDetail
 } from '../../protocol/index.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
-import { exactRejectionError } from '../errors.ts'
+import { exactRejectionError, isRejection } from '../errors.ts'
 import { TEMPLATE_TOPIC } from '../send/sendRequest.ts'
 import { AdminPart } from './adminPart.ts'
 import type * as Responses from './adminResponses.ts'
+import {
+  type ChangePlan,
+  type GroupChange,
+  planGroupChange,
+  planTopicChange,
+  type TopicChange
+} from './changes.ts'
+
+/** Options of a change of a topic or consumer group with the settings `C`. */
+export interface ChangeOptions<C> {
+  /** The settings with which a missing topic or group starts, before the change. */
+  readonly initial?: Partial<C> | undefined
+  /** The present settings if the caller has read them, or null if there are none. */
+  readonly present?: C | null | undefined
+}
+
+/** The result of a change. `remark` is the broker's note on a setting without the full effect. */
+export type ChangeResult<C> = ChangePlan<C> & { readonly remark: string | null }
 
 /** Topics, consumer groups and connections on individual brokers. */
 export class TopicAdmin extends AdminPart {
   /**
-   * UPDATE_AND_CREATE_TOPIC (17). Missing settings have RocketMQ's defaults (16 queues, perm 6).
+   * Changes the named settings of a topic, and keeps all others. A missing topic is created, by
+   * default with 8 queues. The broker keeps a queue readable while it is writable or has unconsumed
+   * messages. A new `writeQueueNums` moves keys to other queues.
+   *
+   * @throws {@link ClientError} `BAD_ARGUMENT` for an unknown setting; `REFUSED` if the server
+   *   rejects the request; `CONNECTION` or `TIMEOUT` if it does not respond.
+   */
+  async change(
+    broker: string,
+    topic: string,
+    change: TopicChange,
+    { initial, present }: ChangeOptions<Responses.TopicConfig> = {}
+  ): Promise<ChangeResult<Responses.TopicConfig>> {
+    const before = present === undefined ? await this.find(broker, topic) : present
+    const plan = planTopicChange(topic, before, change, initial)
+    const header = { ...headerOf(plan.request), only: onlyOf(plan) }
+    const response = await this.caller.request(broker, RequestCode.UPDATE_AND_CREATE_TOPIC, header)
+    return { ...plan, remark: remarkOf(response) }
+  }
+
+  /**
+   * Changes the named settings of a consumer group, and keeps all others. A missing group is
+   * created, by default with RocketMQ's defaults.
+   *
+   * @throws {@link ClientError} `BAD_ARGUMENT` for an unknown setting; `REFUSED` if the server
+   *   rejects the request; `CONNECTION` or `TIMEOUT` if it does not respond.
+   */
+  async changeGroup(
+    broker: string,
+    group: string,
+    change: GroupChange,
+    { initial, present }: ChangeOptions<Responses.SubscriptionGroupConfig> = {}
+  ): Promise<ChangeResult<Responses.SubscriptionGroupConfig>> {
+    const before = present === undefined ? await this.findGroup(broker, group) : present
+    const plan = planGroupChange(group, before, change, initial)
+    const body = SubscriptionGroupConfig.encode(plan.request)
+    const code = RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP
+    await this.caller.request(broker, code, { only: onlyOf(plan) }, { body })
+    return { ...plan, remark: null }
+  }
+
+  /**
+   * Returns a topic's settings, or null if the broker does not have it.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
+   */
+  async find(broker: string, topic: string): Promise<Responses.TopicConfig | null> {
+    try {
+      const { mappingDetail, ...config } = await this.config(broker, topic)
+      return config
+    } catch (error) {
+      if (isRejection(error, ResponseCode.TOPIC_NOT_EXIST)) return null
+      // RocketMQ 4.9 can only list all topics.
+      if (!isRejection(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)) throw error
+      return (await this.all(broker)).get(topic) ?? null
+    }
+  }
+
+  /**
+   * Returns a consumer group's settings, or null if the broker does not have it.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
+   */
+  async findGroup(
+    broker: string,
+    group: string
+  ): Promise<Responses.SubscriptionGroupConfig | null> {
+    try {
+      const code = RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG
+      return await this.caller.query(broker, code, { group, ifStored: true })
+    } catch (error) {
+      if (isRejection(error, ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST)) return null
+      // RocketMQ 4.9 can only list all groups.
+      if (!isRejection(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)) throw error
+      return (await this.groups(broker)).get(group) ?? null
+    }
+  }
+
+  /**
+   * UPDATE_AND_CREATE_TOPIC (17). Unlike `change`, it replaces all settings except the attributes:
+   * missing ones get RocketMQ's defaults (16 queues, perm 6).
    * The result's `remark` names a setting that has no effect.
    * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
    *   `TIMEOUT` if it does not respond.
@@ -24,13 +123,9 @@ export class TopicAdmin extends AdminPart {
     settings: Partial<Responses.TopicConfig> & { topicName: string }
   ): Promise<Responses.TopicConfig & { remark: string | null }> {
     const config = TopicConfig.of(settings)
-    const { remark } = await this.caller.request(
-      broker,
-      RequestCode.UPDATE_AND_CREATE_TOPIC,
-      headerOf(config)
-    )
-    // RocketMQ leaves a meaningless remark in its successful responses.
-    return { ...config, remark: remark === 'not set any response code' ? null : remark }
+    const code = RequestCode.UPDATE_AND_CREATE_TOPIC
+    const response = await this.caller.request(broker, code, headerOf(config))
+    return { ...config, remark: remarkOf(response) }
   }
 
   /** @internal Like `put`, but leaves an existing topic unchanged. */
@@ -128,7 +223,8 @@ export class TopicAdmin extends AdminPart {
   }
 
   /**
-   * UPDATE_AND_CREATE_SUBSCRIPTIONGROUP (200). Missing settings have RocketMQ's defaults.
+   * UPDATE_AND_CREATE_SUBSCRIPTIONGROUP (200). Unlike `changeGroup`, it replaces all settings except
+   * the attributes: missing ones get RocketMQ's defaults.
    * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
    *   `TIMEOUT` if it does not respond.
    */
@@ -211,10 +307,20 @@ export class TopicAdmin extends AdminPart {
   }
 }
 
+/** RocketMQ leaves a meaningless remark in its successful responses. */
+function remarkOf({ remark }: { remark: string | null }): string | null {
+  return remark === 'not set any response code' ? null : remark
+}
+
+/** Returns the header field `only`. It is never empty, because some codecs omit empty fields. */
+function onlyOf({ named }: ChangePlan<unknown>): string {
+  return [...named, 'attributes'].join()
+}
+
 /** Returns the settings as header fields, with attributes as changes (`+name=value`). */
 function headerOf(
   config: Responses.TopicConfig
-): Omit<FieldsOf<typeof RequestCode.UPDATE_AND_CREATE_TOPIC>, 'ifAbsent'> {
+): Omit<FieldsOf<typeof RequestCode.UPDATE_AND_CREATE_TOPIC>, 'ifAbsent' | 'only'> {
   const attributes = [...config.attributes].map(([name, value]) =>
     /^[+-]/.test(name) ? (name.startsWith('+') ? `${name}=${value}` : name) : `+${name}=${value}`
   )

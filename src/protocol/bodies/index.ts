@@ -1,6 +1,7 @@
 /** All JSON bodies. Each name is both a type and a codec with `of`, `encode` and `decode`. */
 
 export * from '../json/limits.ts'
+export * from './attributeNames.ts'
 export * from './auth.ts'
 export * from './brokers.ts'
 export * from './clients.ts'

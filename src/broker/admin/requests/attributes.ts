@@ -13,7 +13,7 @@ export interface AttributeRule {
 }
 
 /** Rules by key. Other keys are unknown. */
-export type AttributeRules = Readonly<Record<string, AttributeRule>>
+export type AttributeRules<Key extends string = string> = Readonly<Record<Key, AttributeRule>>
 
 /** Accepts one of these values. */
 export function oneOf(values: readonly string[], isChangeable: boolean): AttributeRule {
@@ -42,6 +42,23 @@ export function wholeNumber(min: number, max: number): AttributeRule {
       return number < min || number > max ? `value is not in range(${min}, ${max})` : null
     }
   }
+}
+
+/**
+ * Returns the `present` settings with those of `requested` that `only` lists, and its attribute
+ * changes. The leader merges them, because the tool may have read settings that are outdated by now.
+ */
+export function withOnlyNamed<C extends { attributes: Map<string, string> }>(
+  requested: C,
+  present: C | undefined,
+  only: string | null | undefined
+): C {
+  if (present === undefined || typeof only !== 'string') return requested
+  const named = new Set(only.split(',')).add('attributes')
+  const merged = { ...requested }
+  for (const name of Object.keys(requested) as (keyof C & string)[])
+    if (!named.has(name)) merged[name] = present[name]
+  return merged
 }
 
 /** Maximum changes in one request, far more than there are attributes. */

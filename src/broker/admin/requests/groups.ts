@@ -1,5 +1,6 @@
 import {
   CREATED_AT_ONCE_MAX,
+  type GroupAttribute,
   GroupForbidden,
   type GroupRetryPolicy,
   groupProblem,
@@ -39,7 +40,8 @@ import {
   oneOf,
   text,
   trueOrFalse,
-  wholeNumber
+  wholeNumber,
+  withOnlyNamed
 } from './attributes.ts'
 import {
   changeFailed,
@@ -56,7 +58,9 @@ const groupUpdates = catching<AdminContext>(changeFailed, {
    * heartbeat.
    */
   async UPDATE_AND_CREATE_SUBSCRIPTIONGROUP(request, caller, broker) {
-    const requested = request.decodeBody()
+    const body = request.decodeBody()
+    const present = broker.groups.find(body.groupName)
+    const requested = withOnlyNamed(body, present && groupConfigOf(present), request.header.only)
     const rejection = groupRejection(request, requested, caller, broker)
     if (rejection !== null) return rejection
     if (request.header.automatic === true) await createDefault(requested.groupName, broker)
@@ -127,8 +131,8 @@ export const groupAdminHandlers: Handlers<AdminContext> = {
    * created, as proxies rely on it; RocketMQ creates the group.
    */
   GET_SUBSCRIPTIONGROUP_CONFIG(request, _caller, broker) {
-    const { group } = request.header
-    const settings = broker.groups.peek(group)
+    const { group, ifStored } = request.header
+    const settings = ifStored === true ? broker.groups.find(group) : broker.groups.peek(group)
     if (settings === undefined)
       return response(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, 'No group in this broker')
     return responseTo(request, {}, groupConfigOf(settings))
@@ -266,7 +270,7 @@ const READ_BIT = 4
 const INT_MAX = 2_147_483_647
 
 /** Known attributes of groups (5.5). */
-const attributeRules: AttributeRules = {
+const attributeRules: AttributeRules<GroupAttribute> = {
   [PROTECTED_ATTRIBUTE]: trueOrFalse,
   [RELEASED_ATTRIBUTE]: text,
   'priority.factor': wholeNumber(0, 100),

@@ -14,6 +14,7 @@ import {
   ResponseCode,
   response,
   TOPIC_TYPES,
+  type TopicAttribute,
   TopicConfig,
   TopicPerm,
   TYPE_ATTRIBUTE,
@@ -46,7 +47,7 @@ const RANGES: Ranges<TopicConfig> = [
 const OFFSETS_PER_COMMAND = 1_000
 
 /** Attributes of topics (RocketMQ `TopicAttributes`). */
-const attributeRules: AttributeRules = {
+const attributeRules: AttributeRules<TopicAttribute> = {
   // BatchCQ selects a layout of RocketMQ's queue files. Its clients receive the same messages at
   // the same offsets from ours.
   'queue.type': oneOf(['BatchCQ', 'SimpleCQ'], false),

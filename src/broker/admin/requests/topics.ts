@@ -37,6 +37,7 @@ import { shownRange } from '../../metadata/offsets/index.ts'
 import { isLiteParent, queueCount } from '../../metadata/topics/index.ts'
 import { reserveTimeProblem } from '../conditions/index.ts'
 import type { AdminContext } from '../context.ts'
+import { withOnlyNamed } from './attributes.ts'
 import {
   changeFailed,
   invalidParameter,
@@ -167,7 +168,12 @@ async function queueRange(
 const topicUpdates = catching<AdminContext>(changeFailed, {
   /** Name servers are notified before the response is sent. */
   async UPDATE_AND_CREATE_TOPIC(request, caller, broker) {
-    const requested = requestedTopic(request.header)
+    const present = broker.topics.find(request.header.topic)
+    const requested = withOnlyNamed(
+      requestedTopic(request.header),
+      present && topicConfigOf(present),
+      request.header.only
+    )
     const rejection = topicRejection(request, requested, broker)
     if (rejection !== null) return rejection
     const { ifAbsent = false } = request.header

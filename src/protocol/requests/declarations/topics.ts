@@ -37,8 +37,11 @@ export const topicRequests = {
     permission: operators
   }),
   UPDATE_AND_CREATE_TOPIC: define(17, ['leader', 'writes', 'errorCode', 'countsAsStored'], {
-    /** `ifAbsent`: leaves an existing topic unchanged. */
-    fields: { ...settings, ifAbsent: flag },
+    /**
+     * `ifAbsent`: leaves an existing topic unchanged. `only`: the settings to change in an existing
+     * topic, separated by commas.
+     */
+    fields: { ...settings, ifAbsent: flag, only: optText },
     permission: { actions: CREATE, topic: 'topic' }
   }),
   UPDATE_AND_CREATE_STATIC_TOPIC: define(
@@ -109,8 +112,11 @@ export const topicRequests = {
     permission: allTopics
   }),
   UPDATE_AND_CREATE_SUBSCRIPTIONGROUP: define(200, creation, {
-    /** `automatic`: creates a missing group with defaults, in this broker group only. */
-    fields: { automatic: flag },
+    /**
+     * `automatic`: creates a missing group with defaults, in this broker group only. `only`: the
+     * settings to change in an existing group, separated by commas.
+     */
+    fields: { automatic: flag, only: optText },
     body: bodies.SubscriptionGroupConfig,
     permission: {
       actions: CREATE,
@@ -140,6 +146,8 @@ export const topicRequests = {
   }),
   GET_SUBSCRIPTIONGROUP_CONFIG: define(352, ['member', 'reads', 'errorCode'], {
     ...ofGroup,
+    /** `ifStored`: rejects a missing group, instead of returning the defaults that it would get. */
+    fields: { ...ofGroup.fields, ifStored: flag },
     responseBody: bodies.SubscriptionGroupConfig
   }),
   QUERY_TOPICS_BY_CONSUMER: define(343, ['member', 'reads', 'errorCode'], {
