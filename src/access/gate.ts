@@ -425,6 +425,11 @@ export class AccessGate {
     return this.#rejected(sender, sender.origin, reason)
   }
 
+  /** Like `reject`, for a request whose account this server has not authenticated. */
+  rejectUnproven(request: RemotingCommand, origin: Origin, reason: string): RemotingCommand {
+    return this.#rejected(request, origin, reason, { isAuthenticated: false })
+  }
+
   /** Returns null if the sender needs no permissions, undefined if its account does not exist. */
   #accountOf({ user, origin, code, isRequired }: Sender): Account | null | undefined {
     const { accounts } = this.#o

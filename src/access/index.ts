@@ -20,7 +20,7 @@ export {
   usernameOf
 } from './model.ts'
 export { needsOf } from './needs.ts'
-export { OperatorsGate } from './operatorsGate.ts'
+export { OperatorsGate, type Verdict } from './operatorsGate.ts'
 export { mayUseMessage, mayUseOwned, ownsMessage } from './ownership.ts'
 export { PasswordGuesses } from './passwordGuesses.ts'
 export { allowsBackups, compilePolicies, type Policies } from './policies.ts'

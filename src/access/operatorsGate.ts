@@ -1,11 +1,28 @@
 import { type Logger, OwnMachine, type Platform } from '../platform/index.ts'
-import type { InitialUser, Origin, RemotingCommand } from '../protocol/index.ts'
+import {
+  accessKeyOf,
+  declarations,
+  type InitialUser,
+  isSignedWith,
+  type Origin,
+  type RemotingCommand,
+  UNSIGNED_BODY_BYTES_MAX
+} from '../protocol/index.ts'
 import { Account } from './account.ts'
 import { type AuditFiles, AuditTrail, type HandlerResult } from './audit/trail.ts'
 import { AccessGate } from './gate.ts'
 import { PasswordGuesses } from './passwordGuesses.ts'
+import { provenAccount } from './proof.ts'
 import { rejectionTexts5 } from './rejectionTexts.ts'
 import type { Rules } from './rules.ts'
+
+/** The brokers' decision about a request; 'unknown' if none has made one. */
+export type Verdict = 'allowed' | 'unknown' | { readonly refusal: string }
+
+type Handle = (request: RemotingCommand) => HandlerResult
+
+const NO_BROKER =
+  'Only the accounts in the file of this server are valid now, because no leader of a broker group could check others.'
 
 export interface OperatorsGateOptions {
   readonly users: readonly InitialUser[]
@@ -15,17 +32,23 @@ export interface OperatorsGateOptions {
   /** Name of the server in its audit events. */
   readonly server: string
   readonly auditFiles?: AuditFiles | undefined
+  /** Decides about requests that prove no account of `users`. It must not reject. */
+  readonly askBrokers?: (request: RemotingCommand, origin: Origin) => Promise<Verdict>
 }
 
 /**
- * Access control and audit trail of a server that knows only the super users in its configuration,
- * such as a name server. Without users it allows everything.
+ * Access control and audit trail of a server that stores only the super users in its
+ * configuration, such as a name server. Without users it allows everything.
  */
 export class OperatorsGate {
   readonly #gate: AccessGate
   readonly #audit: AuditTrail
+  readonly #guesses: PasswordGuesses
+  readonly #askBrokers: OperatorsGateOptions['askBrokers']
 
-  constructor({ users, auditFiles: files, ...options }: OperatorsGateOptions) {
+  constructor({ users, auditFiles: files, askBrokers, ...options }: OperatorsGateOptions) {
+    this.#askBrokers = askBrokers
+    this.#guesses = new PasswordGuesses(options.platform.clock)
     const accounts = new Map(
       users.map(({ username: name, password: secretKey, previousPassword }) => [
         name,
@@ -50,20 +73,53 @@ export class OperatorsGate {
       ownMachine: new OwnMachine(options.platform),
       unsigned: exempt,
       exemptCodes: exempt,
-      guesses: new PasswordGuesses(options.platform.clock),
+      guesses: this.#guesses,
       denied: this.#audit.denied
     })
   }
 
   /** Handles a request if it is allowed. Returns its response or rejection. */
-  pass(request: RemotingCommand, origin: Origin, handle: () => HandlerResult): HandlerResult {
-    return this.#gate.throttled(
-      request,
-      origin,
-      () =>
-        this.#gate.rejection(request, origin) ??
-        this.#audit.watch(request, origin.remoteAddress, handle)
-    )
+  pass(request: RemotingCommand, origin: Origin, handle: Handle): HandlerResult {
+    const isForBrokers = this.#mayAskBrokers(request)
+    // The body is a view of the socket's buffer, which does not outlive this call.
+    const kept = isForBrokers
+      ? { ...request, body: request.body && Buffer.from(request.body) }
+      : request
+    const admit = (): HandlerResult =>
+      this.#audit.watch(kept, origin.remoteAddress, () => handle(kept))
+    return this.#gate.throttled(kept, origin, () => {
+      const account = this.#gate.account(accessKeyOf(kept))
+      if (isForBrokers && provenAccount(account, kept, isSignedWith) === null)
+        return this.#passByBrokers(kept, origin, admit)
+      return this.#gate.rejection(kept, origin) ?? admit()
+    })
+  }
+
+  #mayAskBrokers(request: RemotingCommand): boolean {
+    if (this.#askBrokers === undefined || !this.#gate.isOn) return false
+    const { permission, needsFileAccount } = declarations.get(request.code)!
+    if (permission.open === true || needsFileAccount === true) return false
+    return accessKeyOf(request) !== '' && (request.body?.length ?? 0) <= UNSIGNED_BODY_BYTES_MAX
+  }
+
+  async #passByBrokers(
+    request: RemotingCommand,
+    origin: Origin,
+    admit: () => HandlerResult
+  ): Promise<RemotingCommand | null> {
+    const name = accessKeyOf(request)
+    // The brokers slow down guesses of their passwords. A guess of one in the file must delay the
+    // next guess at once, and not only after their response.
+    const isInFile = this.#gate.account(name) !== undefined
+    if (isInFile) this.#guesses.failed(name, origin, true)
+    const verdict = await this.#askBrokers!(request, origin)
+    if (verdict === 'allowed') {
+      if (isInFile) this.#guesses.retract(name, origin)
+      return await admit()
+    }
+    const reason =
+      verdict === 'unknown' ? `${rejectionTexts5.badSignature(name)} ${NO_BROKER}` : verdict.refusal
+    return this.#gate.rejectUnproven(request, origin, reason)
   }
 
   stop(): void {

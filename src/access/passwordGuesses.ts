@@ -70,6 +70,13 @@ export class PasswordGuesses {
     records.set(key, failures)
   }
 
+  /** Takes back one failure, whose password has turned out to be valid. */
+  retract(name: string, origin: Origin): void {
+    const failures = this.#find(keyOf(name, origin))
+    if (failures !== undefined) failures.count = Math.max(0, failures.count - 1)
+    this.succeeded(name, origin)
+  }
+
   /** Returns whether the password may be checked now. */
   allows(name: string, origin: Origin): boolean {
     if (this.#provenBy(origin) === name || origin.guessesFrom === null) return true

@@ -3,6 +3,7 @@ import type { AdminContext } from './admin/context.ts'
 import { brokerMetrics, OverviewService } from './admin/metrics/index.ts'
 import { pinnedLastValues, RelocationService } from './admin/relocation/index.ts'
 import { adminHandlers, adminMetadata } from './admin/requests/index.ts'
+import { nameServerQueries } from './admin/requests/nameServerQueries.ts'
 import { removeTopic } from './admin/requests/topics.ts'
 import { Aborts, trackingHandlers } from './admin/tracking/index.ts'
 import type { ClusterContext } from './cluster/context.ts'
@@ -153,6 +154,7 @@ export function createFeatures(broker: Whole, fail: (reason: string) => void): F
     broker.memberSecrets,
     secretRenewals(broker),
     secretsStatus(broker),
+    nameServerQueries(broker),
     backupSecrets(broker),
     // cluster
     metadataExchange(broker),

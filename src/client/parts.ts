@@ -6,6 +6,7 @@
 export {
   beginsWithWildcard,
   firstLevelOf,
+  GATEWAY_HOMES,
   isTopicName,
   matches,
   mqttTopicOf,
@@ -15,7 +16,7 @@ export {
   TOPIC_PROPERTIES
 } from '../protocol/index.ts'
 export { AnyBroker } from './admin/anyBroker.ts'
-export { GATEWAY_HOMES, GatewayHome, GroupValues, type Home } from './admin/gatewayHome.ts'
+export { GatewayHome, GroupValues, type Home } from './admin/gatewayHome.ts'
 export { countsOf } from './admin/jobStates.ts'
 export { groupsIn } from './admin/membership.ts'
 export { resendAt } from './admin/resend.ts'

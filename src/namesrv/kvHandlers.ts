@@ -19,7 +19,9 @@ export function kvHandlers(context: NameServerContext): NameServerHandlers {
       if (namespace === null || key === null) {
         return response(ResponseCode.SYSTEM_ERROR, 'namespace or key is null')
       }
-      const { value } = request.header
+      const { value, ifAbsent } = request.header
+      if (ifAbsent === true && kv.get(namespace, key) !== null)
+        return response(ResponseCode.SUCCESS)
       const record =
         namespace === GROUP_RECORDS ? parseGroupRecord(value, context.wallMs()) : undefined
       await (record ? putGroupRecord(context, key, record) : kv.put(namespace, key, value))
@@ -41,6 +43,9 @@ export function kvHandlers(context: NameServerContext): NameServerHandlers {
       log.info('KV entry deleted', { namespace, key })
       return response(ResponseCode.SUCCESS)
     },
+
+    LIST_KV_NAMESPACES: request =>
+      responseTo(request, {}, { table: new Map(Array.from(kv.namespaces, name => [name, ''])) }),
 
     GET_KVLIST_BY_NAMESPACE(request) {
       const { namespace } = request.header

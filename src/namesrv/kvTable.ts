@@ -3,11 +3,6 @@ import { type Disk, getOrInsert, type MemoryShare, Mutex, readText } from '../pl
 import { GROUP_RECORDS, parseLenientJson } from '../protocol/index.ts'
 
 /**
- * Namespace from which brokers and clients learn which topics are ordered, and over which queues.
- */
-export const ORDER_TOPIC_CONFIG = 'ORDER_TOPIC_CONFIG'
-
-/**
  * Maximum total characters of all names and values, including an overhead per entry and namespace.
  * A namespace remains after its last entry is deleted.
  */
@@ -65,6 +60,11 @@ export class KvTable {
 
   get(namespace: string, key: string): string | null {
     return this.#namespaces.get(namespace)?.get(key) ?? null
+  }
+
+  /** The names of all namespaces. */
+  get namespaces(): Iterable<string> {
+    return this.#namespaces.keys()
   }
 
   /** Returns a namespace; null if there is none. */

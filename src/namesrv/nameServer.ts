@@ -15,6 +15,7 @@ import {
   writePropertiesFile
 } from '../protocol/index.ts'
 import { RemotingServer, serverLimitsOn } from '../remoting/index.ts'
+import { BrokerUsers } from './brokerUsers.ts'
 import type { NamesrvConfig } from './config.ts'
 import { configHandlers } from './configHandlers.ts'
 import type { NameServerContext } from './context.ts'
@@ -52,7 +53,8 @@ export class NameServer {
       platform,
       logger,
       server: 'namesrv',
-      auditFiles
+      auditFiles,
+      askBrokers: (request, origin) => brokerUsers.verdict(request, origin)
     })
     this.config = config
     this.#platform = withMemoryBudget(platform, 'nameServer')
@@ -72,6 +74,7 @@ export class NameServer {
       },
       deleteMissingTopics: () => config.values.deleteTopicWithBrokerRegistration
     })
+    const brokerUsers = new BrokerUsers(this.#table)
   }
 
   /** The port in use, even if 0 was configured. Throws before `start()`. */
@@ -106,8 +109,8 @@ export class NameServer {
     for (const [name, handler] of handlers.flatMap(make => Object.entries(make(context)))) {
       const code = RequestCode[name as RequestName]
       server.handle(code, (request, connection) =>
-        this.#gate.pass(request, connection, () =>
-          handler(typedRequest(code, request) as never, connection)
+        this.#gate.pass(request, connection, admitted =>
+          handler(typedRequest(code, admitted) as never, connection)
         )
       )
     }

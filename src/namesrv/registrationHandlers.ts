@@ -5,6 +5,7 @@ import {
   decodeRegisterBrokerBody,
   fieldText,
   missing,
+  ORDER_TOPIC_CONFIG,
   OTHER_QUEUES,
   ProtocolError,
   type RemotingCommand,
@@ -20,7 +21,6 @@ import {
 import { type Connection, inputLimit } from '../remoting/index.ts'
 import type { NameServerContext, NameServerHandlers } from './context.ts'
 import { kvBody } from './kvHandlers.ts'
-import { ORDER_TOPIC_CONFIG } from './kvTable.ts'
 import { requestRegistration } from './logClaims.ts'
 import { RegistrationQueue } from './registrationQueue.ts'
 import {

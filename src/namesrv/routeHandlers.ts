@@ -4,6 +4,7 @@ import {
   type ClientVersion,
   isOwnClient,
   isReadOnly,
+  ORDER_TOPIC_CONFIG,
   type RemotingCommand,
   RequestCode,
   type RequestOf,
@@ -16,7 +17,6 @@ import {
 } from '../protocol/index.ts'
 import type { NameServerContext, NameServerHandlers } from './context.ts'
 import { groupRecord, setGroupState } from './groupRecords.ts'
-import { ORDER_TOPIC_CONFIG } from './kvTable.ts'
 import {
   clusterInfo,
   flaggedTopics,

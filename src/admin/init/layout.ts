@@ -49,8 +49,8 @@ export interface Layout {
   readonly inPlace: boolean
   readonly passwords: { readonly admin: string; readonly inner: string; readonly console: string }
   /**
-   * The passwords of `SERVER_ACCOUNTS`. A directory of 0.6.0 has none: its brokers do not know these
-   * accounts, so all its servers use `inner`.
+   * The passwords of `SERVER_ACCOUNTS`. A directory of 0.6.0 has none: its brokers do not know
+   * these accounts, so all its servers use `inner`.
    */
   readonly serverPasswords?: Readonly<Record<string, string>>
   /** Signs the messages between gateways. It is present together with `serverPasswords`. */

@@ -2,6 +2,7 @@
 import {
   encodeGatewayStore,
   GATEWAY_CHANGES_MAX,
+  GATEWAY_HOMES,
   type GatewayChange,
   GatewayHead,
   GatewayQuery,
@@ -18,8 +19,6 @@ import { ITSELF, type Requester } from '../cluster/requester.ts'
 import { NameServerAdmin } from './adminNameServer.ts'
 import { readMembership } from './membership.ts'
 
-/** Namespace of the name servers' configuration with each gateway type's home group, by topic. */
-export const GATEWAY_HOMES = 'LEDGERMQ_GATEWAYS'
 /** A page may have a value of the largest size, ms. */
 const CALL_TIMEOUT_MS = 30_000
 

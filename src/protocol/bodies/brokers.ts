@@ -5,6 +5,13 @@ import { boolean, double, integer, list, mapOf, type Of, optional, text } from '
 export const KVTable = bean('KVTable', { table: mapOf(text()) })
 export type KVTable = Of<typeof KVTable>
 
+/** KV namespace from which brokers and clients learn which topics are ordered, and their queues. */
+export const ORDER_TOPIC_CONFIG = 'ORDER_TOPIC_CONFIG'
+/** KV namespace with each gateway type's home group, by topic. */
+export const GATEWAY_HOMES = 'LEDGERMQ_GATEWAYS'
+/** KV namespace at the witness of two sites. Keys are ids of logs that were taken over. */
+export const WITNESS_NAMESPACE = 'LEDGERMQ_TAKEN_OVER'
+
 const brokerStatsItemFields = {
   sum: integer(),
   /** Events per second. */

@@ -60,6 +60,8 @@ export const TRAITS = {
   anyGroup: 'A proxy passes it to any broker group.',
   everyGroup: 'A proxy passes it to every broker group.',
   routes: 'Every client needs it. A proxy without an account passes it on unchecked.',
+  needsFileAccount:
+    "A name server accepts only the accounts of its own file, not the brokers' users.",
   searches: 'May read much of the log, so clients wait longer for it.',
   auditsBody: 'Its body describes a change, and is recorded in the audit trail.',
   countsAsInput: 'It never waits for a client, so a follower lets further large ones wait for it.',

@@ -63,6 +63,11 @@ export interface Rule<Name extends string = string, Input extends unknown[] = [R
   readonly more?: (...input: Input) => readonly Named[]
   /** Describes the checks of `more` or of the handler, for docs/reference/permissions.md. */
   readonly text?: string
+  /**
+   * For a name server: returns the rule that applies to accounts other than operators. Tools change
+   * a topic at the brokers and then there, so whoever may do the first step may do the second.
+   */
+  readonly forTeams?: (request: RemotingCommand) => Rule | undefined
   /** Whether the cluster's reply topic is open to the clients of all topics. */
   readonly replies?: true
   /** Whether a server may send it for a user who has lost the permission, to end its work. */

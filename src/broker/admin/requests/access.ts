@@ -204,32 +204,51 @@ export const checkAccess: Handlers<SecurityContext> = {
   }
 }
 
+/**
+ * Returns the request about which a server asks, its client, and the check of its signature.
+ * @throws ProtocolError if the query has no valid address.
+ */
+export function queriedRequest(query: AccessQuery): {
+  request: RemotingCommand
+  origin: Origin
+  proof: SecretVerifier
+} {
+  const { accessKey, address, code, fields, signedText } = query
+  if (!isNumeric(address))
+    throw new ProtocolError('LMQ_BAD_BODY', "the query's address is not an IP address")
+  return {
+    request: remotingRequest(code, {
+      ...Object.fromEntries(fields),
+      ...(accessKey === '' ? {} : { [AccessField.ACCESS_KEY]: accessKey })
+    }),
+    origin: {
+      remoteHost: address,
+      remoteHostBytes: encodeHost(address, 0),
+      remoteAddress: address
+    },
+    proof: secretKey =>
+      query.isProven === true ||
+      [query.signature, query.otherSignature ?? ''].some(signature =>
+        isTextSignedWith(secretKey, signedText, signature)
+      )
+  }
+}
+
 function rejectionOf(
-  { accessKey, address, code, fields, isProven, isRecheck, signedText, ...query }: AccessQuery,
+  query: AccessQuery,
   proxy: Sender,
   { gate, accountChanges }: SecurityContext
 ): HandlerResult {
-  if (!isNumeric(address))
-    throw new ProtocolError('LMQ_BAD_BODY', "the query's address is not an IP address")
+  const { accessKey, address, code, isProven, isRecheck } = query
+  const { request: clientRequest, origin: client, proof } = queriedRequest(query)
   // Other users could guess passwords without a pause, by naming ever new addresses.
   const isOperator = gate.allows(proxy, gate.operating[0]!)
   const claimed = isRecheck === true ? null : address
   const origin: Origin = {
     guessesFrom: isProven === true ? null : isOperator ? claimed : proxy.origin.remoteHost,
     connectionKey: isOperator && query.port !== undefined ? `${address} ${query.port}` : undefined,
-    remoteHost: address,
-    remoteHostBytes: encodeHost(address, 0),
-    remoteAddress: address
+    ...client
   }
-  const clientRequest = remotingRequest(code, {
-    ...Object.fromEntries(fields),
-    ...(accessKey === '' ? {} : { [AccessField.ACCESS_KEY]: accessKey })
-  })
-  const proof: SecretVerifier = secretKey =>
-    isProven === true ||
-    [query.signature, query.otherSignature ?? ''].some(signature =>
-      isTextSignedWith(secretKey, signedText, signature)
-    )
   return gate.throttled(clientRequest, origin, () => {
     accountChanges.recordQuery(accessKey, origin.remoteHostBytes)
     const rejection = gate.rejection(clientRequest, origin, proof, accessQueryRules)

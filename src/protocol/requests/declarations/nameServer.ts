@@ -1,18 +1,36 @@
 /** Requests to name servers. Clients read routes and names before they know a broker. */
 import * as bodies from '../../bodies/index.ts'
 import { ConfigBody, SettingsBody } from '../../config/configText.ts'
+import type { RemotingCommand } from '../../frames/command.ts'
 import { define } from '../define.ts'
 import { flag, int, long, optInt, optLong, optText, text } from '../fields.ts'
-import { anyAccount, clusterGet, LIST, operators, servers, unrestricted } from '../permission.ts'
+import {
+  anyAccount,
+  clusterGet,
+  DELETE,
+  LIST,
+  operators,
+  type Rule,
+  servers,
+  unrestricted
+} from '../permission.ts'
 
 const read = ['nameServer', 'reads'] as const
 const change = ['nameServer', 'changes'] as const
+const ofBrokers = [...change, 'needsFileAccount'] as const
 const broker = { brokerName: text, brokerAddr: text, clusterName: text, brokerId: long }
 const entry = { namespace: text, key: text }
 const topics = { responseBody: bodies.TopicList, permission: unrestricted }
 const allTopics = { ...topics, atProxy: { actions: LIST, all: 'Topic' } } as const
 const forClients = { permission: unrestricted, atProxy: anyAccount }
 const ofBroker = { fields: { brokerName: text }, permission: operators }
+const orderedTopic: Rule = { actions: ['Create', 'Update', 'Delete'], topic: 'key' }
+const changesEntry = {
+  ...operators,
+  text: 'or, in ORDER_TOPIC_CONFIG, `Create`, `Update` or `Delete` on the topic',
+  forTeams: ({ extFields }: RemotingCommand) =>
+    extFields?.['namespace'] === bodies.ORDER_TOPIC_CONFIG ? orderedTopic : undefined
+} as const
 
 export const nameServerRequests = {
   /**
@@ -52,12 +70,20 @@ export const nameServerRequests = {
     fields: { namespace: text },
     responseBody: bodies.KVTable
   }),
-  /** A name server sends it without fields to leaders when a group changes, comes or goes. */
-  PUT_KV_CONFIG: define(100, change, {
-    fields: { namespace: optText, key: optText, value: text },
-    permission: operators
+  /** The keys of the response are the namespaces. A leader copies them to a new name server. */
+  LIST_KV_NAMESPACES: define(710_085, [...read, 'needsFileAccount'], {
+    responseBody: bodies.KVTable,
+    permission: servers
   }),
-  DELETE_KV_CONFIG: define(102, change, { fields: entry, permission: operators }),
+  /**
+   * `ifAbsent` is an extension: an existing entry stays. A name server sends it without fields to
+   * leaders when a group changes, comes or goes.
+   */
+  PUT_KV_CONFIG: define(100, change, {
+    fields: { namespace: optText, key: optText, value: text, ifAbsent: flag },
+    permission: changesEntry
+  }),
+  DELETE_KV_CONFIG: define(102, change, { fields: entry, permission: changesEntry }),
   /**
    * The fields from `logId` on are extensions, as are the response's fields from
    * `otherLog` on. A name server sends it without fields to make a broker register again.
@@ -68,7 +94,7 @@ export const nameServerRequests = {
    * `tableId` names a table that the name server has cached, and replaces the same body next time.
    * `quorum`: the number of members that an election needs.
    */
-  REGISTER_BROKER: define(103, change, {
+  REGISTER_BROKER: define(103, ofBrokers, {
     fields: {
       ...{
         ...broker,
@@ -88,9 +114,9 @@ export const nameServerRequests = {
     },
     permission: { ...operators, audit: 'once' }
   }),
-  UNREGISTER_BROKER: define(104, change, { fields: broker, permission: operators }),
-  BROKER_HEARTBEAT: define(904, change, { fields: broker, permission: servers }),
-  QUERY_DATA_VERSION: define(322, change, {
+  UNREGISTER_BROKER: define(104, ofBrokers, { fields: broker, permission: operators }),
+  BROKER_HEARTBEAT: define(904, ofBrokers, { fields: broker, permission: servers }),
+  QUERY_DATA_VERSION: define(322, ofBrokers, {
     fields: broker,
     body: bodies.DataVersion,
     response: { changed: flag },
@@ -105,9 +131,13 @@ export const nameServerRequests = {
   /** `brokerName` is an extension: only the queues of that group are deleted. */
   DELETE_TOPIC_IN_NAMESRV: define(216, change, {
     fields: { topic: text, clusterName: optText, brokerName: optText },
-    permission: operators
+    permission: {
+      ...operators,
+      text: 'or `Delete` on the topic',
+      forTeams: () => ({ actions: DELETE, topic: 'topic' })
+    }
   }),
-  REGISTER_TOPIC_IN_NAMESRV: define(217, change, {
+  REGISTER_TOPIC_IN_NAMESRV: define(217, ofBrokers, {
     fields: { topic: text, topicChanges: optLong, otherQueues: optText, repeats: optText },
     body: bodies.TopicRouteData,
     permission: operators
@@ -117,7 +147,7 @@ export const nameServerRequests = {
     permission: operators
   }),
   /** Returns digests of the passwords that are valid for an account, separated by commas. */
-  GET_PASSWORD_DIGESTS: define(710_084, read, {
+  GET_PASSWORD_DIGESTS: define(710_084, [...read, 'needsFileAccount'], {
     fields: { username: text },
     response: { digests: optText },
     permission: servers

@@ -13,7 +13,8 @@ import {
   responseHeader,
   responseTo,
   SiteStatusBody,
-  signed
+  signed,
+  WITNESS_NAMESPACE
 } from '../../../../protocol/index.ts'
 import { forkedMessages } from '../../../../store/index.ts'
 import type { ClusterContext } from '../../../cluster/context.ts'
@@ -31,8 +32,6 @@ const QUERY_TIMEOUT_MS = 2_000
 const LEASE_MS = 10_000
 /** Margin for clock drift and for sends that were already accepted, in ms. */
 const LEASE_MARGIN_MS = 3_000
-/** Namespace in the witness' KV table. Keys are ids of logs that were taken over. */
-const WITNESS_NAMESPACE = 'LEDGERMQ_TAKEN_OVER'
 /** Maximum number of entries in each list of the file. */
 const LIST_ENTRIES_MAX = 16
 

@@ -168,7 +168,11 @@ t.test(
 
     link(c, 'block', 'a', 'b')
     t.match(await c.run('updateUser -c C -u shop -s disable', 1), 'by the proxy or gateway')
+    const lastPoll = (): number => broker.accountChanges.pollers().at(-1)?.sequence ?? 0
+    const beforeReturn = lastPoll()
     link(c, 'unblock', 'a', 'b')
+    // The gateway may have given up its connection, and is not asked until it has a new one.
+    while (lastPoll() <= beforeReturn) await c.pause(10)
     await c.run('confirmRevocations -c C')
     t.strictSame(ended, ['poll', 'client'])
   })
