@@ -7,16 +7,13 @@ import {
   groupRecordText,
   isFenced,
   isReadOnly,
-  KVTable,
   nextGroupRecord,
   parseGroupRecord,
   parseGroupRecords,
-  type RemotingCommand,
   RequestCode,
   ResponseCode,
   requestOf,
   response,
-  signed,
   supersedes
 } from '../../../protocol/index.ts'
 import { isSameOrigin } from '../../../raft/index.ts'
@@ -25,6 +22,8 @@ import type { Feature } from '../../core/feature.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { ClusterContext } from '../context.ts'
 import { GROUP_LOGS, leapOverFormerLog } from './formerLogs.ts'
+import { copyEntries, needsCopy } from './kvCopies.ts'
+import { callNameServer, queryKvList } from './nameServerCalls.ts'
 import { isJoining, otherGroups, ownRecord, recordedGroups, STORED_GROUPS } from './storedGroups.ts'
 
 /** Interval at which a leader compares its records with each name server, ms. */
@@ -301,12 +300,15 @@ class GroupSync {
       await callNameServer(this.#broker, address, requestOf(RequestCode.PUT_KV_CONFIG, fields))
     }
     if (!withLogId) return
+    const { firstLogIds } = listing
+    const isComplete =
+      !needsCopy(firstLogIds) || (await copyEntries(this.#broker, address, firstLogIds))
     const { logId } = this.#broker.store.raft.status()
-    const entry = { namespace: GROUP_LOGS, key: brokerName, value: logId }
+    const entry = { namespace: GROUP_LOGS, key: brokerName, value: logId, ifAbsent: true }
     // The first id stays, so an empty broker that takes the name cannot make that log leap.
-    if (!listing.firstLogIds.has(brokerName))
+    if (!firstLogIds.has(brokerName))
       await callNameServer(this.#broker, address, requestOf(RequestCode.PUT_KV_CONFIG, entry))
-    state.hasLogId = true
+    state.hasLogId = isComplete
   }
 
   /** Commits the records that are newer than those in the log, and makes this group a member. */
@@ -351,14 +353,9 @@ export async function queryGroups(
   address: string,
   withLogId = false
 ): Promise<GroupListing> {
-  const list = async (namespace: string): Promise<ReadonlyMap<string, string>> => {
-    const request = requestOf(RequestCode.GET_KVLIST_BY_NAMESPACE, { namespace })
-    const { code, body } = await callNameServer(broker, address, request)
-    return code !== ResponseCode.SUCCESS || body === null ? new Map() : KVTable.decode(body).table
-  }
   const [texts, firstLogIds] = await Promise.all([
-    list(GROUP_RECORDS),
-    withLogId ? list(GROUP_LOGS) : new Map<string, string>()
+    queryKvList(broker, address, GROUP_RECORDS),
+    withLogId ? queryKvList(broker, address, GROUP_LOGS) : new Map<string, string>()
   ])
   const records = parseGroupRecords(texts, broker.platform.clock.wallMs())
   const info = await callNameServer(broker, address, requestOf(RequestCode.GET_BROKER_CLUSTER_INFO))
@@ -373,17 +370,4 @@ export async function queryGroups(
     )
   )
   return { records, leaders, sharedAddresses, isPartial: Boolean(awaitedGroups), firstLogIds }
-}
-
-/** Sends a signed request. Rejects unless the code is SUCCESS or QUERY_NOT_FOUND. */
-export async function callNameServer(
-  { client, config }: Pick<ClusterContext, 'client' | 'config'>,
-  address: string,
-  command: RemotingCommand
-): Promise<RemotingCommand> {
-  const { innerCredentials, registerTimeoutMs } = config.settings
-  const reply = await client.invoke(address, signed(command, innerCredentials), registerTimeoutMs)
-  const { code, remark } = reply
-  if (code === ResponseCode.SUCCESS || code === ResponseCode.QUERY_NOT_FOUND) return reply
-  throw new Error(`the name server ${address} responds with code ${code}: ${remark ?? ''}`)
 }

@@ -25,11 +25,11 @@ import {
 import { CLUSTER, type TopicSettings } from '../../../../store/index.ts'
 import {
   awaitsNameCheck,
-  callNameServer,
   type GroupListing,
   queryGroups,
   queryNameServers
 } from '../../../cluster/registration/clusterGroups.ts'
+import { callNameServer } from '../../../cluster/registration/nameServerCalls.ts'
 import {
   otherGroups,
   recordedGroups,

@@ -8,7 +8,7 @@ import {
   TopicPerm,
   TopicRouteData
 } from '../../../../../protocol/index.ts'
-import { callNameServer } from '../../../../cluster/registration/clusterGroups.ts'
+import { callNameServer } from '../../../../cluster/registration/nameServerCalls.ts'
 import type { CoreContext } from '../../../../core/context.ts'
 
 const POLL_MS = 50
