@@ -145,6 +145,8 @@ export interface PeerStatus {
    * enough or this node is not the leader.
    */
   readonly trimTo: number
+  /** On the leader: the free part of its disk, but at least 100 while it accepts messages. */
+  readonly freePermille: number
   readonly voter: boolean
   /** See `MemberStatus`. */
   readonly paused: boolean

@@ -33,8 +33,9 @@ import { BlockGeometry, QueueChecksums } from './queues/queueChecks.ts'
 import { QueueFiles } from './queues/queueFiles.ts'
 import { QueueTable } from './queues/queueTable.ts'
 import { DEFAULT_PULL_LIMITS } from './read/pull.ts'
-import { DISK_FORCE_PERCENT, DISK_FULL_PERCENT, fullPercentOf } from './retention/diskUsage.ts'
+import { DISK_FORCE_PERCENT, DISK_FULL_PERCENT } from './retention/diskUsage.ts'
 import type { RetentionSettings } from './retention/retention.ts'
+import { SendPace } from './retention/sendPace.ts'
 import { WritableStore } from './store.ts'
 import { lockRealStore, type StoreLock } from './storeLock.ts'
 import type { StoreParts } from './storeParts.ts'
@@ -90,7 +91,8 @@ export function openOffline(options: StoreOptions): Promise<OpenedStore> {
 }
 
 /** State and settings that survive a reopening. */
-interface Persistent extends Pick<StoreParts, 'events' | 'gate' | 'counters' | 'pullLimits'> {
+interface Persistent
+  extends Pick<StoreParts, 'events' | 'gate' | 'counters' | 'pace' | 'pullLimits'> {
   /** Read at each use, so that changes take effect at once. */
   readonly retention: RetentionSettings
   readonly stateRepair: StoreParts['stateRepair'] & { isPending: boolean }
@@ -103,6 +105,7 @@ function persistentOf(options: StoreOptions, onInstall = (): void => {}): Persis
     events: new StoreEvents(options.logger),
     gate: new WriteGate(clock),
     counters: new StoreCounters(),
+    pace: new SendPace(clock),
     onInstall,
     stateRepair: {
       isPending: false,
@@ -327,7 +330,7 @@ async function openWithState(
   })
   const raftOptions: RaftOptions = {
     // Use one threshold for this node's own rejections and for what it reports to the leader.
-    diskRejectRatio: diskBytes => fullPercentOf(persistent.retention, diskBytes) / 100,
+    diskRejectRatio: diskBytes => store.retention.diskUsage.rejectPercent(diskBytes) / 100,
     ...options.raft,
     rankReasons: RANK_REASONS,
     platform,

@@ -237,7 +237,15 @@ export class OpenedStore implements StateMachine {
     const rewriteFraction = (): number => this.retention.diskUsage.rewriteFraction
     const mover = new Mover({ ...shared, rewriteFraction })
     this.#mover = mover
-    this.#trimmer = new Trimmer({ ...shared, lookups, checkpoints, mover, mustTrim, saveState })
+    this.#trimmer = new Trimmer({
+      ...shared,
+      lookups,
+      checkpoints,
+      mover,
+      mustTrim,
+      saveState,
+      trimmed: () => this.retention.check()
+    })
     this.#movedRepair = new MovedRepair({ ...shared, repaired: () => this.#trimmer.check() })
     this.losses = new Losses({ ...shared, timeMs: () => this.node.timeMs() })
     this.featureLevel = new FeatureLevel({ ...shared, status: () => this.node.status() })

@@ -34,6 +34,7 @@ import type { DiskUsageView } from './retention/diskUsage.ts'
 import type { Loss, Losses } from './retention/losses.ts'
 import type { MovedUsage } from './retention/mover.ts'
 import type { Retention } from './retention/retention.ts'
+import type { SendPace } from './retention/sendPace.ts'
 import { lossesOfTopic } from './retention/unconsumed.ts'
 import type { StoreRuntime, TieredRuntime } from './runtime.ts'
 import type { Activity } from './state/activity.ts'
@@ -47,6 +48,7 @@ export interface StoreHost {
   readonly events: StoreEvents
   readonly gate: WriteGate
   readonly counters: StoreCounters
+  readonly pace: SendPace
   readonly warnings: RecentWarnings
   /** Opens all parts from the files on the disk. */
   open(): Promise<OpenedStore>
@@ -69,6 +71,7 @@ type Writes = 'ready' | 'execute' | `append${'' | 'Batch' | 'Atomic' | 'Copies'}
 
 export class WritableStore {
   readonly counters: StoreCounters
+  readonly pace: SendPace
   readonly #host: StoreHost
   #current: OpenedStore
   #started = false
@@ -79,6 +82,7 @@ export class WritableStore {
     this.#current = current
     this.#host = host
     this.counters = host.counters
+    this.pace = host.pace
   }
 
   /** Starts the Raft node. From here on entries are applied and roles change. */
@@ -431,7 +435,7 @@ export class WritableStore {
    * times are; infinite if the clocks have been steady long enough to be trusted.
    */
   firstYounger(ageMs: number): Promise<number> {
-    return this.#current.retention.firstYounger(ageMs)
+    return this.#current.retention.ages.firstYounger(ageMs)
   }
 
   runtime(): StoreRuntime {

@@ -436,6 +436,7 @@ export class FakeNode implements RaftNode {
         matchIndex,
         active: true,
         trimTo: 0,
+        freePermille: 1000,
         voter: true,
         paused: false,
         diskBytes: 0,

@@ -17,6 +17,7 @@ export function peerStatuses(driver: Driver, options: RaftOptions): PeerStatus[]
       matchIndex: leading.get(id)?.matchIndex ?? 0,
       active: leading.get(id)?.active ?? false,
       trimTo: leading.get(id)?.trimTo ?? 0,
+      freePermille: leading.get(id)?.freePermille ?? 1000,
       voter: core.configuration?.members.some(m => m.id === id && m.role === 'voter') ?? true,
       paused: leading.get(id)?.result === AppendResult.diskFull,
       brokerAddress: handshakes.addressOf(id),

@@ -37,9 +37,9 @@ export class DiskWatch {
   #full = false
   #level: DiskLevel = 'ok'
   #hasSpace = true
-  #totalBytes = 0
   #freePermille = 1000
-  #usedRatio = 0
+  /** Whether the last reading exceeded `diskRejectRatio`. */
+  #isAboveLimit = false
   #hasReserve = true
   /** Position beyond which the log would use the reserve, by the last reading. */
   #reservePosition = Number.POSITIVE_INFINITY
@@ -100,20 +100,20 @@ export class DiskWatch {
    * there is enough.
    */
   updateSpace({ totalBytes, freeBytes }: DiskSpace, trimTo = this.#trimTo): void {
-    const isNew = trimTo !== this.#trimTo
+    const [trimToBefore, permilleBefore] = [this.#trimTo, this.#freePermille]
     this.#trimTo = trimTo
     // Some file systems do not report their size. Then only a failed write shows that the disk is
     // full.
     if (totalBytes > 0) {
-      this.#totalBytes = totalBytes
-      this.#usedRatio = 1 - freeBytes / totalBytes
+      const rejectRatio = this.#options.diskRejectRatio?.(totalBytes) ?? DISK_REJECT_RATIO
+      this.#isAboveLimit = 1 - freeBytes / totalBytes > rejectRatio
       this.#freePermille = Math.floor((freeBytes * 1000) / totalBytes)
       const spareBytes = freeBytes - reserveBytesOf(totalBytes)
       this.#hasReserve = spareBytes >= 0
       this.#reservePosition = this.#log.endPosition - this.#log.queuedBytes + spareBytes
       this.#nextSpacePosition = this.#log.endPosition + totalBytes * SPACE_GROWTH_FRACTION
     }
-    this.#evaluate(isNew)
+    this.#evaluate(trimTo !== trimToBefore || this.#freePermille !== permilleBefore)
   }
 
   /** Updates the level before an append: catching up fills a disk between two readings. */
@@ -133,8 +133,7 @@ export class DiskWatch {
     const needsReserve = this.#log.endPosition + this.#appendBytes > this.#reservePosition
     if (needsReserve && this.#hasReserve && this.#host.isBehind())
       return this.#log.queuedBytes > 0 || this.#host.mayFreeSpace() ? 'freeing' : 'full'
-    const rejectRatio = this.#options.diskRejectRatio?.(this.#totalBytes) ?? DISK_REJECT_RATIO
-    if (this.#usedRatio <= rejectRatio) return 'ok'
+    if (!this.#isAboveLimit) return 'ok'
     if (this.#host.mayFreeSpace()) return this.#hasReserve ? 'freeing' : 'full'
     return !this.#hasReserve && this.#host.awaitsState() ? 'full' : 'reject'
   }

@@ -7,6 +7,7 @@
 import { partitionPoint } from '../../platform/index.ts'
 import { liteTopicOf } from '../../protocol/index.ts'
 import type { Table } from '../state/table.ts'
+import { MARKERS_TOPIC } from '../storedMessageView.ts'
 import type { ValueTables } from '../values/table.ts'
 import { jsonValues, numberLists, type PutValue, ValueMap } from '../values/valueMap.ts'
 import type { TrimView } from './trims.ts'
@@ -54,6 +55,16 @@ export const KEPT_STARTS = new ValueMap(STARTS_NAMESPACE, jsonValues<KeptStarts>
 const SEGMENT_VALUES = numberLists<[end: number, lastTimeMs: number, storeMs: number]>()
 /** By first position. */
 const SEGMENTS = new ValueMap(SEGMENTS_NAMESPACE, SEGMENT_VALUES)
+
+/** Returns false for the names under which messages of any topic are kept. */
+export function isTopic(name: string): boolean {
+  return name !== MARKERS_TOPIC && name !== LIGHT_QUEUES
+}
+
+/** Returns the name whose start keeps the messages of a topic or of a light message queue. */
+export function ownerOf(name: string): string {
+  return name.startsWith(LIGHT_QUEUES) ? (liteTopicOf(name)?.parent ?? LIGHT_QUEUES) : name
+}
 
 /** Returns the command that lists a segment. It must precede the segment's trim. */
 export function listSegment({ first, end, lastTimeMs, storeMs }: MovedSegment): PutValue {
@@ -105,9 +116,7 @@ export class KeptMessages {
   /** As `startOf`, for the oldest queue of a topic, or for a light message queue. */
   topicStart(topic: string): number {
     if (this.starts.size === 0) return Number.POSITIVE_INFINITY
-    const isLight = topic.startsWith(LIGHT_QUEUES)
-    const owner = isLight ? (liteTopicOf(topic)?.parent ?? LIGHT_QUEUES) : topic
-    return Math.min(...Object.values(this.starts.get(owner) ?? {}))
+    return Math.min(...Object.values(this.starts.get(ownerOf(topic)) ?? {}))
   }
 }
 

@@ -1,5 +1,5 @@
 /** Applies the starts of metadata/moved.ts to the messages of one segment. */
-import { BARE_MARKERS, type KeptMessages, LIGHT_QUEUES } from '../metadata/moved.ts'
+import { BARE_MARKERS, isTopic, type KeptMessages, LIGHT_QUEUES } from '../metadata/moved.ts'
 import type { ConsumeQueue } from '../queues/consumeQueue.ts'
 import { QueueTable } from '../queues/queueTable.ts'
 import { queueKey } from '../sorted/directory.ts'
@@ -149,8 +149,7 @@ export function keptBytesOf(
 }
 
 function startOf(kept: KeptMessages, createdAt: CreatedAt, topic: string, queueId: number): number {
-  const isTopic = topic !== MARKERS_TOPIC && topic !== LIGHT_QUEUES
-  return Math.max(kept.startOf(topic, queueId), isTopic ? createdAt(topic) : 0)
+  return Math.max(kept.startOf(topic, queueId), isTopic(topic) ? createdAt(topic) : 0)
 }
 
 function copyOf({ bytes, at, size }: StoredMessageView): StoredMessageView {

@@ -1,7 +1,7 @@
 /** Describes the debts that occupy the disks, and predicts when they fill them. */
 import { bytesText, groupBy, listText } from '../../platform/index.ts'
 import { type Debt, oldestByReader } from './debts.ts'
-import { debtHeadroom } from './decision.ts'
+import { DEBT_FACTOR, debtHeadroom } from './decision.ts'
 import type { TopicFacts } from './survey.ts'
 
 /** Fraction of the capacity from which debts are reported. */
@@ -10,6 +10,11 @@ export const BACKLOG_FRACTION = 0.5
 const CRITICAL_MS = 72 * 3_600_000
 /** Minimum fraction of the capacity over which growth is averaged. */
 const WINDOW_FRACTION = 0.1
+/**
+ * The capacity is measured, and varies by about a segment. So that a rejection does not come and go
+ * with it, it ends only when the debt may grow by this fraction of the capacity again.
+ */
+const RESUMING_FRACTION = 1 / 64
 const GROUPS_MAX = 100
 /** Topics that are named for each group. */
 const TOPICS_MAX = 3
@@ -87,12 +92,13 @@ export function backlogsText(
 /**
  * Reports on a group that moves messages, where each debt occupies only its own bytes.
  * `pinnedBytes` is the space of the messages that stay in the log, such as timers, which no debt
- * can have.
+ * can have. `before` is the previous report.
  */
 export function reportOfTopics(
   topics: readonly TopicFacts[],
   extent: Extent,
-  pinnedBytes = 0
+  pinnedBytes = 0,
+  before = NO_BACKLOGS
 ): BacklogReport {
   const { segmentBytes, expiredEnd } = extent
   const capacityBytes = extent.capacityBytes > 0 ? extent.capacityBytes : Number.POSITIVE_INFINITY
@@ -101,6 +107,9 @@ export function reportOfTopics(
   const headroom = debtHeadroom(topics, usableBytes)
   const sum = (part: 'owed' | 'departed'): number => topics.reduce((all, t) => all + t[part], 0)
   const freeBytes = capacityBytes - pinnedBytes - sum('owed') - sum('departed')
+  const resumingBytes = Math.min(segmentBytes, capacityBytes * RESUMING_FRACTION)
+  const slackOf = (topic: string, owed: number): number =>
+    before.rejected.has(topic) ? Math.min(resumingBytes, owed / DEBT_FACTOR) : 0
   const rejected = new Map<string, RejectingDebt>()
   const outlooks = new Map<Debt, Outlook>()
   const holding: Debt[] = []
@@ -108,10 +117,11 @@ export function reportOfTopics(
     const byAge = oldestByReader(debts)
     const [firm, left] = [byAge.find(d => !d.hasLeft), byAge.find(d => d.hasLeft)]
     const isLarge = (bytes: number): boolean => bytes >= capacityBytes * WINDOW_FRACTION
-    const isRejected = firm !== undefined && headroom.get(topic)! <= 0
+    const leftBytes = headroom.get(topic)! - slackOf(topic, owed)
+    const isRejected = firm !== undefined && leftBytes <= 0
     if (isRejected) rejected.set(topic, { ...firm, owedBytes: owed })
     if (firm !== undefined && (isRejected || isLarge(owed)))
-      outlooks.set(firm, [headroom.get(topic)!, owed / ageOf(firm, extent)])
+      outlooks.set(firm, [leftBytes, owed / ageOf(firm, extent)])
     if (left !== undefined && isLarge(departed))
       outlooks.set(left, [freeBytes, departed / ageOf(left, extent)])
     const isLargePart = owed + departed >= capacityBytes * BACKLOG_FRACTION

@@ -18,7 +18,7 @@ import type { TrimLimits } from './trimLimits.ts'
 const SEGMENTS_PER_PASS = 10
 /** Fraction of the capacity above which segments are moved ahead of need. */
 const AHEAD_FROM_FRACTION = 0.6
-/** Fraction of a segment that must be kept for that. */
+/** Fraction of those segments that must be kept for that. */
 const AHEAD_KEPT_FRACTION = 0.75
 
 export interface CleanupContext extends PlanContext {
@@ -36,6 +36,8 @@ export interface CleanupContext extends PlanContext {
   readonly capacityBytes: number
   /** Position of the first message that must be relocated before its segment is deleted. */
   readonly pinned: number
+  /** Estimated size of all such messages. */
+  readonly pinnedBytes: number
 }
 
 export interface Cleanup {
@@ -68,8 +70,8 @@ export async function planCleanup(context: CleanupContext): Promise<Cleanup> {
   }
   let target = Math.max(cut, capped.findLast(position => position <= expiredEnd) ?? 0)
   if (canMove && cut === 0) {
-    const [early, ahead] = [await earlyCut(plan, context, usual), await aheadCut(context, capped)]
-    target = Math.max(target, early, ahead)
+    const ahead = Math.min(await aheadCut(context, usual), capped.at(-1) ?? 0)
+    target = Math.max(target, await earlyCut(plan, context, usual), ahead)
   }
   if (!canMove) target = await plan.firstKept(cut, target)
   target = limits.startBefore(target)?.firstPosition ?? 0
@@ -139,21 +141,23 @@ async function earlyCut(
 }
 
 /**
- * Resolves to the end of the segments that a shortage would mostly keep; 0 if there are none. The
- * log stays as long as the free space, so that a member which was away need not copy it all.
+ * Resolves to the end of the segments that a shortage would mostly keep; 0 if there are none. They
+ * are judged together, because a few consumed segments must not hide a large backlog after them.
+ * The log stays as long as the free space, so that a member which was away need not copy it all.
  */
 async function aheadCut(context: CleanupContext, starts: readonly number[]): Promise<number> {
-  const { logBytes, movedBytes, capacityBytes, logStart } = context
+  const { logBytes, movedBytes, pinnedBytes, capacityBytes, logStart } = context
   const freeBytes = capacityBytes - logBytes - movedBytes
   if (!(capacityBytes > 0) || freeBytes > capacityBytes * (1 - AHEAD_FROM_FRACTION)) return 0
   const shortage = new Plan(context, sacrificesFor(context, 0))
-  let [cut, keptBytes] = [logStart, 0]
-  for (const next of starts) {
-    if (logBytes - (cut - logStart) <= freeBytes) break
-    const bytes = await shortage.movedBytes(next)
-    if (bytes - keptBytes < (next - cut) * AHEAD_KEPT_FRACTION) break
-    cut = next
-    keptBytes = bytes
+  const beyond = starts.findIndex(position => logBytes - (position - logStart) <= freeBytes)
+  const last = beyond < 0 ? starts.length : beyond + 1
+  for (let count = logBytes > freeBytes ? last : 0; count > 0; count >>= 1) {
+    const cut = starts[count - 1]!
+    const keptBytes = await shortage.movedBytes(cut)
+    // Relocating frees nothing either. It is done early only on the way to a larger backlog.
+    const relocatedBytes = context.pinned < cut ? Math.min(pinnedBytes, keptBytes) : 0
+    if (keptBytes + relocatedBytes >= (cut - logStart) * AHEAD_KEPT_FRACTION) return cut
   }
-  return cut > logStart ? cut : 0
+  return 0
 }

@@ -6,12 +6,11 @@ import { endOfTick, pushTo } from '../../platform/index.ts'
 import {
   GATEWAY_GROUP,
   isOfTool,
-  liteTopicOf,
   resolverOf,
   retryTopic,
   timeToLiveMs
 } from '../../protocol/index.ts'
-import { LIGHT_QUEUES } from '../metadata/moved.ts'
+import { ownerOf } from '../metadata/moved.ts'
 import { offsetsKey } from '../metadata/offsets.ts'
 import type { ReadableQueue } from '../read/readableQueues.ts'
 import type { OtherReader } from '../state/activity.ts'
@@ -213,8 +212,8 @@ class DebtSearch {
     const { reservedMs } = this.#query
     if (reservedMs === undefined) return
     for (const topic of readable.topics()) {
-      if (timeToLiveMs(tables.topics.get(topic)) <= reservedMs) continue
-      for (const queueId of readable.queueIds(topic)) {
+      const isLonger = timeToLiveMs(tables.topics.get(topic)) > Math.max(0, reservedMs)
+      for (const queueId of isLonger ? readable.queueIds(topic) : []) {
         const target = this.#targetOf(topic, queueId)
         if (target !== null)
           await this.#addFrom(target, 0, { kind: 'reserveTime', group: '', hasLeft: false })
@@ -228,7 +227,7 @@ class DebtSearch {
     const queue = tables.compacted.has(name) ? undefined : readable.find(name, queueId)
     if (queue === undefined) return null
     if (!tables.light.has(name)) return { topic: name, queueId, queue }
-    return { topic: liteTopicOf(name)?.parent ?? LIGHT_QUEUES, queueId: null, queue }
+    return { topic: ownerOf(name), queueId: null, queue }
   }
 
   /** Returns null if the query omits the group's backlog, as it usually does a released one. */

@@ -10,6 +10,7 @@ import type { RaftStatus } from '../../raft/index.ts'
 import type { StoreContext } from '../context.ts'
 import { OTHER_FILES, OWN_NAMES } from '../storeOwner.ts'
 import type { MovedUsage } from './mover.ts'
+import type { SendPace } from './sendPace.ts'
 
 /** Interval at which the store's files are measured while the disk has enough space, ms. */
 const MEASURE_MS = 600_000
@@ -18,6 +19,8 @@ const MEASURE_MS = 600_000
  */
 const PAUSE_FACTOR = 4
 const PAUSE_MS_MAX = 30_000
+/** Time after a trim within which the next one counts as its continuation, ms. */
+const NEXT_TRIM_MS = 3_000
 /** Changes of other files below this fraction of the disk are neither saved nor reported. */
 const NOISE_FRACTION = 0.002
 /** A disk counts as smaller than the group's if it has less than this fraction of their size. */
@@ -41,7 +44,7 @@ export interface DiskUsageSettings {
 }
 
 /** Returns the usage of a disk of this size above which sends are rejected, percent. */
-export function fullPercentOf({ diskFullPercent }: DiskUsageSettings, totalBytes: number): number {
+function fullPercentOf({ diskFullPercent }: DiskUsageSettings, totalBytes: number): number {
   if (diskFullPercent !== DISK_FULL_PERCENT) return diskFullPercent
   return Math.max(diskFullPercent, 100 - (100 * FULL_FREE_BYTES) / totalBytes)
 }
@@ -52,6 +55,7 @@ export type DiskUsageHost = Pick<
 > & {
   readonly moved: Pick<MovedUsage, 'fileBytes' | 'keptBytes'>
   readonly trimmer: { readonly isPending: boolean }
+  readonly pace: SendPace
 }
 
 /** State of this member's disk, at most a few seconds old. */
@@ -99,6 +103,8 @@ export class DiskUsage {
   #majorityDiskBytes = 0
   /** Content of OTHER_FILES while it cannot be written. */
   #unsavedBytes: number | null = null
+  /** The log's start at the last reading, and the monotonic time at which it last changed, ms. */
+  #lastTrim = { position: -1, ms: Number.NEGATIVE_INFINITY }
 
   constructor(host: DiskUsageHost, settings: DiskUsageSettings) {
     this.#host = host
@@ -107,6 +113,20 @@ export class DiskUsage {
 
   get #fullPercent(): number {
     return fullPercentOf(this.#settings, this.#totalBytes)
+  }
+
+  /**
+   * Returns the usage of a disk of this size above which sends are rejected now, percent. A move or
+   * a relocation writes before it frees anything, so it may use a third of the remaining space.
+   */
+  rejectPercent(totalBytes: number): number {
+    const percent = fullPercentOf(this.#settings, totalBytes)
+    const { clock, node } = this.#host
+    const { startPosition } = node().log
+    const { position, ms } = this.#lastTrim
+    const hasJustTrimmed = startPosition !== position || clock.monotonicMs() < ms + NEXT_TRIM_MS
+    const isFreeing = (position >= 0 && hasJustTrimmed) || !this.#isTrimCompleteAt(startPosition)
+    return isFreeing && !this.isFull ? percent + (100 - percent) / 3 : percent
   }
 
   /** By default, it leaves its share of the space that other files have left for the store. */
@@ -215,6 +235,7 @@ export class DiskUsage {
     const { disk, directory, node } = this.#host
     const space = await disk.space(directory)
     const { totalBytes, freeBytes } = space
+    this.#noticeTrim()
     this.#totalBytes = totalBytes
     this.freeBytes = freeBytes
     this.freeInodes = space.freeInodes ?? Number.POSITIVE_INFINITY
@@ -222,6 +243,7 @@ export class DiskUsage {
     this.usedPercent = Math.ceil(this.#percent)
     if (!this.isLowOnSpace) this.foreignBytes = this.trimTo = 0
     this.#evaluateFull()
+    this.#updatePace()
     if (thorough && totalBytes > 0) {
       this.#compareSize(totalBytes)
       const { startPosition } = node().log
@@ -233,6 +255,37 @@ export class DiskUsage {
       if (isTrimComplete) this.#measureCapacity(space, storedBytes)
     }
     node().spaceSeen(space, this.trimTo)
+  }
+
+  #noticeTrim(): void {
+    const { clock, node } = this.#host
+    const position = node().log.startPosition
+    const last = this.#lastTrim
+    if (position !== last.position)
+      this.#lastTrim = { position, ms: last.position < 0 ? last.ms : clock.monotonicMs() }
+  }
+
+  #updatePace(): void {
+    const { node, pace } = this.#host
+    // A rejection must be quick, and no trim frees the files of other programs.
+    const isHopeless = this.isFull || (this.foreignBytes > 0 && this.trimTo === 0)
+    if (isHopeless || !node().ready || !node().hasDiskSpace) {
+      pace.update(Number.POSITIVE_INFINITY, 0)
+      return
+    }
+    const spareOf = (totalBytes: number, usedPercent: number): number =>
+      (totalBytes * (fullPercentOf(this.#settings, totalBytes) - usedPercent)) / 100
+    const ownBytes = spareOf(this.#totalBytes, this.#percent)
+    const majorityBytes = majorityValue(node().status(), ownBytes, peer =>
+      peer.active && peer.diskBytes > 0
+        ? spareOf(peer.diskBytes, 100 - peer.freePermille / 10)
+        : Number.NEGATIVE_INFINITY
+    )
+    // A leader that runs out of space transfers the leadership, even if the others have enough.
+    pace.update(
+      Math.min(ownBytes, Number.isFinite(majorityBytes) ? majorityBytes : ownBytes),
+      this.marginBytes
+    )
   }
 
   #measureCapacity({ totalBytes, freeBytes }: DiskSpace, logBytes: number): void {
@@ -261,7 +314,8 @@ export class DiskUsage {
     // On a large disk, the log is trimmed long before few bytes are left.
     const hasEnoughSpace =
       !this.isLowOnSpace || this.#percent <= fullPercent - 5 * this.#stepPercent
-    const isFull = this.#percent > fullPercent || (this.isFull && !hasEnoughSpace && !staysLow)
+    const isAbove = this.#percent > this.rejectPercent(this.#totalBytes)
+    const isFull = isAbove || (this.isFull && !hasEnoughSpace && !staysLow)
     if (isFull === this.isFull) return
     this.isFull = isFull
     if (isFull)

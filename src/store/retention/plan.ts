@@ -3,10 +3,16 @@
  * that outlive it. A cut is the end of a moved segment, or of a segment of the log.
  */
 import { type Clock, endOfTick, partitionPointIn } from '../../platform/index.ts'
-import { liteTopicOf } from '../../protocol/index.ts'
-import { type KeptStarts, LIGHT_QUEUES, type MovedSegment, rangeAt } from '../metadata/moved.ts'
+import {
+  isTopic,
+  type KeptStarts,
+  LIGHT_QUEUES,
+  type MovedSegment,
+  ownerOf,
+  rangeAt
+} from '../metadata/moved.ts'
 import { keptFrom, type Sacrifice } from './decision.ts'
-import { isTopic, type QueueFacts, type Survey } from './survey.ts'
+import type { QueueFacts, Survey } from './survey.ts'
 import { QUEUES_PER_TICK, type RangeOf, type TrimRange } from './unconsumed.ts'
 
 export interface PlanContext {
@@ -137,9 +143,7 @@ function rangeOf(
   name: string,
   queueId: number
 ): TrimRange | null {
-  return ranges.get(`${name} ${queueId}`) ?? ranges.get(ownerOf(name)) ?? null
-}
-
-function ownerOf(name: string): string {
-  return name.startsWith(LIGHT_QUEUES) ? (liteTopicOf(name)?.parent ?? LIGHT_QUEUES) : ''
+  const owner = ownerOf(name)
+  const isShared = owner !== name || name === LIGHT_QUEUES
+  return ranges.get(isShared ? owner : `${name} ${queueId}`) ?? null
 }

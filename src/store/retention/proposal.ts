@@ -1,7 +1,7 @@
 /** Writes the outcome of a plan to the log. */
 import type { Logger } from '../../platform/index.ts'
 import type { SegmentInfo } from '../../raft/index.ts'
-import { KEPT_STARTS, listSegment, unlistSegment } from '../metadata/moved.ts'
+import { isTopic, KEPT_STARTS, listSegment, unlistSegment } from '../metadata/moved.ts'
 import type { Lookups } from '../read/lookups.ts'
 import type { CommandResult } from '../state/types.ts'
 import type { Command } from '../tables/commands.ts'
@@ -9,7 +9,6 @@ import { isApplied } from '../values/valueMap.ts'
 import type { Losses } from './losses.ts'
 import type { MovedUsage } from './mover.ts'
 import type { Outcome } from './plan.ts'
-import { isTopic } from './survey.ts'
 import { type CountingHost, lossesOfQueues } from './unconsumed.ts'
 
 /** Commands that are proposed at once. The appender rejects too many as busy. */

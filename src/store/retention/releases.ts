@@ -3,13 +3,8 @@
  * that was made in one emergency would otherwise give up the group's backlogs for good.
  */
 import { groupBy } from '../../platform/index.ts'
-import {
-  liteTopicOf,
-  poppedTopicOf,
-  RELEASED_ATTRIBUTE,
-  releasedTopics
-} from '../../protocol/index.ts'
-import { LIGHT_QUEUES } from '../metadata/moved.ts'
+import { poppedTopicOf, RELEASED_ATTRIBUTE, releasedTopics } from '../../protocol/index.ts'
+import { ownerOf } from '../metadata/moved.ts'
 import { offsetsKey } from '../metadata/offsets.ts'
 import type { PutValue } from '../values/valueMap.ts'
 import { type Debt, readersDebts } from './debts.ts'
@@ -47,9 +42,7 @@ export class Releases {
     const byGroup = groupBy(all, ({ group }) => group)
     for (const [key, { id, endPosition }] of this.#known) {
       const [name, group] = key.split('@') as [string, string]
-      const owner = name.startsWith(LIGHT_QUEUES)
-        ? (liteTopicOf(name)?.parent ?? LIGHT_QUEUES)
-        : name
+      const owner = ownerOf(name)
       const isUnfinished = ({ topic, position }: Debt): boolean =>
         position < endPosition && [topic, poppedTopicOf(topic, group)].includes(owner)
       if (!byGroup.get(group)?.some(isUnfinished)) commands.push(ENDED_RELEASES.put(key, id))

@@ -7,14 +7,8 @@
  * goes through losses.ts, which reports the lost messages to the operator. A group with tiered
  * storage follows the rules of tieredRetention.ts.
  */
-import {
-  Mutex,
-  PeriodicTask,
-  partitionPointIn,
-  settlesWithin,
-  type Timer
-} from '../../platform/index.ts'
-import { ifDamaged, NotLeaderError, type RaftStatus, type SegmentInfo } from '../../raft/index.ts'
+import { Mutex, PeriodicTask, settlesWithin, type Timer } from '../../platform/index.ts'
+import { NotLeaderError, type RaftStatus, type SegmentInfo } from '../../raft/index.ts'
 import { type FeatureLookups, featuresOf } from '../features.ts'
 import { Listeners } from '../listeners.ts'
 import { MOVING_LEVEL } from '../metadata/moved.ts'
@@ -25,6 +19,7 @@ import type { Command } from '../tables/commands.ts'
 import { tablesOf } from '../tables/tableList.ts'
 import type { Tables } from '../tables/tables.ts'
 import type { TrimVerifier } from '../tieredService.ts'
+import { type AgeSettings, Ages } from './ages.ts'
 import {
   BACKLOG_FRACTION,
   type BacklogReport,
@@ -55,23 +50,13 @@ const GROWTH_FRACTION = 1 / 128
 const SURVEY_PAUSE_FACTOR = 10
 /** The first measurement of long queues takes minutes. Their sizes are extrapolated meanwhile. */
 const MEASURE_MS_MAX = 1_000
-/**
- * Expiry by wall-clock time requires that no clock has stepped for this long, because a clock may
- * be wrong for a while.
- */
-const CLOCK_STABLE_MS = 3_600_000
 /** The default of `fileReservedTime`. */
 const TIERED_ABSENCE_MS = 72 * 3_600_000
-const STEP_MS = 1_000
 const EXPIRE_INTERVAL_MS = 60_000
 
-export interface RetentionSettings extends DiskUsageSettings, PolicySettings {
-  /** [tieredStoreFileReservedTime] Default: infinite, for no limit. */
-  tieredReservedMs: number
+export interface RetentionSettings extends AgeSettings, DiskUsageSettings, PolicySettings {
   /** [objectStoreBucket=none] Whether the operator has turned tiered storage off. Default false. */
   tieredEnds: boolean
-  /** [fileReservedTime] Default 72 h. */
-  fileReservedMs: number
   /** [deadLetterReservedTime] 0 or absent for no limit. Set with `configure`. */
   deadLetterReservedMs?: number | undefined
   /** [deleteWhen] Hours of the local day. Default [4]. */
@@ -131,10 +116,6 @@ export class Retention {
   #checking: Promise<unknown> = Promise.resolve()
   readonly #cleanupMutex = new Mutex()
   #cleanDueMs: number
-  /**
-   * Wall-clock time minus log time, and the monotonic time since which that has been constant, ms.
-   */
-  #clockOffset = { ms: 0, sinceMs: 0 }
   #expireDueMs = 0
   /** Monotonic times from which a survey may run, and must although nothing else requires it. */
   #surveyMs = { may: 0, must: 0 }
@@ -150,6 +131,7 @@ export class Retention {
   #pinnedSpace: (() => Promise<number>) | null = null
   /** Whether the leader's last trim had to wait for a relocation. */
   isPinned = false
+  readonly ages: Ages
   readonly diskUsage: DiskUsage
   /** null in a store without tiered storage, which never opens a log that uses it. */
   readonly tiered: TieredTrims | null
@@ -159,6 +141,7 @@ export class Retention {
     this.#host = host
     this.#settings = settings
     this.#passes = new PeriodicTask(host.clock, () => this.#tryPass())
+    this.ages = new Ages(host, settings)
     this.diskUsage = new DiskUsage(host, settings)
     this.#proposals = new Proposals(host)
     this.#sharedSizes = new SharedSizes(host)
@@ -167,9 +150,7 @@ export class Retention {
     const features = featuresOf(host.tables)
     this.tiered = features && new features.TieredRetention(host, settings)
     this.#tables = tablesOf(host.tables.isCoreOnly)
-    const nowMs = host.clock.monotonicMs()
-    this.#cleanDueMs = nowMs + settings.cleanIntervalMs
-    this.#clockOffset.sinceMs = nowMs
+    this.#cleanDueMs = host.clock.monotonicMs() + settings.cleanIntervalMs
   }
 
   async start(): Promise<void> {
@@ -273,7 +254,7 @@ export class Retention {
    * all readers. Visits all queues, and rejects if the units of one cannot be read.
    */
   async topics(): Promise<readonly TopicFacts[]> {
-    const expiredEnd = await this.#expiredEnd(new TrimLimits(this.#host, true).segments, false)
+    const expiredEnd = await this.ages.expiredEnd(new TrimLimits(this.#host, true).segments, false)
     return (await this.#survey(expiredEnd, false, false)).topics
   }
 
@@ -303,7 +284,7 @@ export class Retention {
   }
 
   #tick(): void {
-    this.#watchClocks()
+    this.ages.watchClocks()
     void this.#passes.run()
   }
 
@@ -311,69 +292,6 @@ export class Retention {
     return this.#pass().catch((error: unknown) => {
       this.#host.logger.warn('LMQ2037: The retention check failed; retrying', { error })
     })
-  }
-
-  #watchClocks(): void {
-    const { clock, node } = this.#host
-    const { ms, sinceMs } = this.#clockOffset
-    const nextMs = node().wallMs() - node().timeMs()
-    const stepped = Math.abs(nextMs - ms) > STEP_MS
-    this.#clockOffset = { ms: nextMs, sinceMs: stepped ? clock.monotonicMs() : sinceMs }
-  }
-
-  /** The time for which the broker keeps messages that are not owed, ms. */
-  get #reservedMs(): number {
-    const { fileReservedMs, tieredReservedMs } = this.#settings
-    return this.#host.tables.tiered.isOn ? tieredReservedMs : fileReservedMs
-  }
-
-  /**
-   * Whether a whole segment is older than `reservedMs`, by log time, which pauses while all
-   * machines are off, or by wall-clock time. The latter counts once it has been steady for an hour,
-   * or immediately on an operator's request, since space may have to be freed after days of
-   * downtime.
-   */
-  async #isOlder(
-    reservedMs: number,
-    lastTimeMs: number,
-    storeMs: () => number | Promise<number>,
-    manual: boolean
-  ): Promise<boolean> {
-    const { node } = this.#host
-    if (lastTimeMs + reservedMs < node().timeMs()) return true
-    if (!manual && !this.#areClocksStable) return false
-    const storedMs = await storeMs()
-    return storedMs >= 0 && storedMs + reservedMs < node().wallMs()
-  }
-
-  /** Resolves to the end of the log's segments that are older than fileReservedTime; 0 if none. */
-  async #expiredInLog(segments: readonly SegmentInfo[], manual: boolean): Promise<number> {
-    const { fileReservedMs } = this.#settings
-    let end = 0
-    for (const [at, { firstIndex, firstPosition }] of segments.slice(1).entries()) {
-      const storeMs = (): Promise<number> => this.#host.lookups.storeTimeFrom(firstIndex)
-      const { lastTimeMs } = segments[at]!
-      if (firstIndex === 0 || !(await this.#isOlder(fileReservedMs, lastTimeMs, storeMs, manual)))
-        break
-      end = firstPosition
-    }
-    return end
-  }
-
-  /** Resolves to the position before which the broker's retention has passed; 0 if none. */
-  async #expiredEnd(segments: readonly SegmentInfo[], manual: boolean): Promise<number> {
-    const { kept, tiered } = this.#host.tables
-    let end = tiered.isOn ? 0 : await this.#expiredInLog(segments, manual)
-    for (const moved of end > 0 ? [] : [...kept.segments]) {
-      if (!(await this.#isOlder(this.#reservedMs, moved.lastTimeMs, () => moved.storeMs, manual)))
-        break
-      end = moved.end
-    }
-    return end
-  }
-
-  get #areClocksStable(): boolean {
-    return this.#host.clock.monotonicMs() - this.#clockOffset.sinceMs >= CLOCK_STABLE_MS
   }
 
   async #pass(): Promise<void> {
@@ -411,7 +329,8 @@ export class Retention {
         if (!node().ready) this.backlogs = NO_BACKLOGS
         const isTrimmed = node().ready && (await this.#deleteSegments(manual))
         const isTiered = tables.tiered.isOn && node().ready
-        const isExpired = isTiered && (await this.tiered!.expire(manual || this.#areClocksStable))
+        const isExpired =
+          isTiered && (await this.tiered!.expire(manual || this.ages.areClocksStable))
         if (node().ready) await this.#expire(manual)
         // The operator expects the space of the messages that have just expired.
         const isFreed = manual && node().ready && this.canMove && (await this.#freeExpired())
@@ -481,7 +400,7 @@ export class Retention {
     const { clock, sizes, node } = this.#host
     if (keepsUnfinished(this.#settings)) await settlesWithin(clock, MEASURE_MS_MAX, sizes.measure())
     const { canMove } = this
-    const reservedMs = this.#reservedMs
+    const reservedMs = this.ages.reservedMs
     const sharedSizes = canMove && this.#isFilling ? this.#sharedSizes : null
     const query = {
       sharedSizes,
@@ -508,25 +427,26 @@ export class Retention {
     const { term } = node()
     const { canMove, diskUsage } = this
     const isTiered = tables.tiered.isOn
-    const limits = new TrimLimits(host, neededBytes > 0)
-    const expired = await this.#expiredEnd(limits.segments, manual)
+    const limits = new TrimLimits(host, neededBytes > 0, !isTiered)
+    const expired = await this.ages.expiredEnd(limits.segments, manual)
     if (!manual && neededBytes === 0 && !this.#isSurveyDue(expired)) {
       if (!this.#isFilling && !isTiered)
         this.backlogs = { ...NO_BACKLOGS, holding: this.backlogs.holding }
       return false
     }
     const expiredEnd = manual || neededBytes > 0 || this.#isTimeToDelete ? expired : 0
-    const survey = await this.#survey(expiredEnd, manual || this.#areClocksStable)
+    const survey = await this.#survey(expiredEnd, manual || this.ages.areClocksStable)
     const extent = this.#extent(limits, expired, neededBytes)
-    const pinnedBytes = canMove && this.#isFilling ? await this.#pinnedSpace?.() : 0
-    if (canMove) this.backlogs = reportOfTopics(survey.topics, extent, pinnedBytes)
+    const pinnedBytes = canMove && this.#isFilling ? ((await this.#pinnedSpace?.()) ?? 0) : 0
+    if (canMove) this.backlogs = reportOfTopics(survey.topics, extent, pinnedBytes, this.backlogs)
     else if (!isTiered) this.backlogs = reportOfLog(survey.debts, extent)
     const logStart = tables.keptFrom(0)
     const strays = straysOf(survey, canMove, host.appliedPosition(), segmentBytes)
     const pinned = await this.#firstPinned(limits.segments, strays)
     const { plan, cut, start, target } = await planCleanup({
       ...{ clock, survey, logStart, expiredEnd, canMove, neededBytes, segmentBytes, pinned },
-      limits: isTiered ? limits.withoutStarts() : limits,
+      limits,
+      pinnedBytes,
       moved: [...tables.kept.segments],
       isCrowded: diskUsage.lacksSpace && expiredEnd > 0,
       logBytes: extent.endPosition - tables.trim.position,
@@ -561,7 +481,7 @@ export class Retention {
     const extent = this.#extent(limits, 0, neededBytes)
     // A segment stays until it is uploaded, so no reader is to blame for a full disk.
     this.backlogs = { ...NO_BACKLOGS, holding: this.tiered!.keptFor }
-    const expiredEnd = Math.min(storedUntil, await this.#expiredInLog(segments, manual))
+    const expiredEnd = Math.min(storedUntil, await this.ages.expiredInLog(segments, manual))
     const fitting = starts.find(each => each.firstPosition >= extent.requiredStart) ?? starts.at(-1)
     const forced = neededBytes > 0 ? (fitting?.firstPosition ?? 0) : 0
     const target = limits.startBefore(Math.max(expiredEnd, forced))?.firstPosition ?? 0
@@ -605,36 +525,13 @@ export class Retention {
     return position
   }
 
-  /** See `Store.firstYounger`. */
-  async firstYounger(ageMs: number): Promise<number> {
-    // A clock may have stepped since the last tick.
-    this.#watchClocks()
-    if (this.#areClocksStable) return Number.POSITIVE_INFINITY
-    const timeMs = this.#host.node().timeMs() - ageMs
-    const { log, appliedIndex } = this.#host.node()
-    // The log may turn over much faster than its moved messages age.
-    const moved = this.#host.tables.kept.segments.findLast(each => each.lastTimeMs <= timeMs)
-    let position = moved?.end ?? 0
-    await partitionPointIn(log.firstIndex, appliedIndex + 1, async index => {
-      const [entry] = await log.readEntries(index, 1).catch((error: unknown) =>
-        // A trim that the same pass has decided runs meanwhile.
-        index < log.firstIndex ? [] : ifDamaged([])(error)
-      )
-      if (entry === undefined) return index < log.firstIndex
-      if (entry.timeMs > timeMs) return false
-      position = entry.position + entry.bytes.length
-      return true
-    })
-    return position
-  }
-
   #tableLog(segments: readonly SegmentInfo[], manual = false): TableLog {
     const { queues, tables, lookups, losses, node } = this.#host
     return {
       nowMs: node().wallMs(),
       deadLetterReservedMs: this.#settings.deadLetterReservedMs ?? 0,
       firstYounger: async ageMs =>
-        manual ? Number.POSITIVE_INFINITY : await this.firstYounger(ageMs),
+        manual ? Number.POSITIVE_INFINITY : await this.ages.firstYounger(ageMs),
       hide: async (topic, to, command) => {
         this.#surveyMs.must = 0
         const range = { from: tables.firstKept(topic), early: to, to }

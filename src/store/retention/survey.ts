@@ -1,19 +1,13 @@
 /** Gathers the facts for decision.ts: the parts of each queue, and their sizes. */
 import { endOfTick, getOrInsert, groupBy } from '../../platform/index.ts'
-import {
-  HOLDING_TOPICS,
-  isSystemTopic,
-  liteTopicOf,
-  resolverOf,
-  timeToLiveMs
-} from '../../protocol/index.ts'
-import { ALL_QUEUES, BARE_MARKERS, LIGHT_QUEUES, rangeAt } from '../metadata/moved.ts'
+import { HOLDING_TOPICS, isSystemTopic, liteTopicOf, resolverOf } from '../../protocol/index.ts'
+import { ALL_QUEUES, BARE_MARKERS, isTopic, LIGHT_QUEUES, rangeAt } from '../metadata/moved.ts'
 import type { QueueSizes } from '../queues/queueSizes.ts'
 import type { ReadableQueue } from '../read/readableQueues.ts'
 import { MARKERS_TOPIC } from '../storedMessageView.ts'
 import { type Debt, inFlightDebts, readersDebts } from './debts.ts'
 import { marksOf, type QueueMarks, type TopicBytes } from './decision.ts'
-import { keepsUnfinished, type PolicySettings } from './diskPolicy.ts'
+import type { PolicySettings } from './diskPolicy.ts'
 import { firstPinned } from './logPins.ts'
 import type { MovedUsage } from './mover.ts'
 import type { SharedSize, SharedSizes } from './sharedSizes.ts'
@@ -117,10 +111,11 @@ export class Survey {
 
   async #gather(): Promise<void> {
     const host = this.#host
-    const { byWallClock } = this.#query
+    const { byWallClock, reservedMs } = this.#query
     // A pop may move its group's offset forwards during the search, and a change of mode back.
     const popped = inFlightDebts(host)
     const { all, read } = await readersDebts(host, this.#settings, {
+      reservedMs,
       from: 0,
       before: NONE,
       byWallClock
@@ -160,18 +155,15 @@ export class Survey {
 
   #debtsBySettings(topic: string): Debt[] {
     const { tables } = this.#host
-    const { reservedMs, expiredEnd, nowMs, canMove } = this.#query
+    const { expiredEnd, nowMs, canMove } = this.#query
     const debt = { topic, queueId: null, group: '', hasLeft: false }
     if (topic === MARKERS_TOPIC) {
       // Without its marker a duplicate is stored, which is better than rejecting all sends.
       const position = firstPinned(tables, nowMs)
       return position === NONE ? [] : [{ ...debt, kind: 'window', position, hasLeft: !canMove }]
     }
-    if (!keepsUnfinished(this.#settings)) return []
-    const { start } = tables.visibility(topic)
-    if (timeToLiveMs(tables.topics.get(topic)) > Math.max(0, reservedMs))
-      return [{ ...debt, kind: 'reserveTime', position: Math.max(start, tables.firstKept(topic)) }]
     if (this.#settings.cleanFileForcibly !== false) return []
+    const { start } = tables.visibility(topic)
     const position = Math.max(start, expiredEnd, tables.firstKept(topic))
     return [{ ...debt, kind: 'policy', position }]
   }
@@ -252,11 +244,6 @@ export class Survey {
     }
     return bytes
   }
-}
-
-/** Returns false for the names under which messages of any topic are kept. */
-export function isTopic(name: string): boolean {
-  return name !== MARKERS_TOPIC && name !== LIGHT_QUEUES
 }
 
 function isUnbuilt({ minOffset, builtOffset = minOffset }: ReadableQueue): boolean {

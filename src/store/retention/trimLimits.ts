@@ -34,8 +34,11 @@ export class TrimLimits {
   readonly heldFrom: number
   readonly #host: LimitsHost
 
-  /** `isUrgent`: the disks are full, so no member's convenience counts. */
-  constructor(host: LimitsHost, isUrgent: boolean) {
+  /**
+   * `isUrgent`: the disks are full, so no member's convenience counts. Without `mayTrim`, `starts`
+   * is empty.
+   */
+  constructor(host: LimitsHost, isUrgent: boolean, mayTrim = true) {
     const { tables, node, hasBucket } = host
     this.#host = host
     // The trimmer may delete the segments of an earlier decision while this one is made.
@@ -49,6 +52,7 @@ export class TrimLimits {
     const lastPosition = Math.min(floor, host.appliedPosition())
     this.starts = this.segments.filter(
       ({ firstIndex, firstPosition }, at) =>
+        mayTrim &&
         this.segments[at - 1]?.sealed === true &&
         firstIndex > 0 &&
         firstIndex <= lastIndex &&
@@ -60,11 +64,6 @@ export class TrimLimits {
     this.heldFrom = logPinsOf(tables)
       .filter(({ isForKeys, untilMs }) => !isForKeys && untilMs > nowMs)
       .reduce((first, { position }) => Math.min(first, position), Number.POSITIVE_INFINITY)
-  }
-
-  /** Returns limits that allow no trim. */
-  withoutStarts(): TrimLimits {
-    return Object.assign(new TrimLimits(this.#host, true), { starts: [] })
   }
 
   /** Returns the last of `starts` that is not beyond a position. */

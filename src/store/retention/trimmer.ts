@@ -33,6 +33,8 @@ export interface TrimmerHost extends StoreContext {
   readonly saveState: ((path: string) => Promise<SavedState>) | null
   /** Whether the disk is so full that even a snapshot transfer must not delay the trim. */
   mustTrim(): boolean
+  /** Reports that the trimmer has no more work, so the free space shows its effect. */
+  trimmed(): void
 }
 
 export class Trimmer {
@@ -66,6 +68,7 @@ export class Trimmer {
         // Another trim may have been decided meanwhile.
         const hasAdvanced = this.#host.tables.trim.position > position
         if (hasAdvanced || this.#hasTieredStartMoved() || this.#hasMoverWork()) this.check()
+        if (this.#running === null && !this.#stopped) this.#host.trimmed()
       },
       (error: unknown) => {
         this.#running = null

@@ -264,11 +264,32 @@ t.test(
 t.test(
   'timers that occupy a quarter of the disk leave the backlog less of it',
   withGroups(SMALL, async (t, c) => {
-    const { send, commit, flood, trySend } = await onSmallDisk(c)
+    const { send, commit, flood, trySend, turnOver } = await onSmallDisk(c)
     for (let n = 0; n < MESSAGES_PER_DISK / 4; n++)
       await send('Filler', 'x'.repeat(BODY_BYTES), { TIMER_DELAY_SEC: '3600' })
     await commit('G', 'T', 0)
     t.match((await flood('T')).error, REJECTED)
     t.equal(await trySend('Filler'), null)
+    await turnOver(1)
+  })
+)
+
+t.test(
+  'a producer that outruns the trims is slowed, and none of its sends is rejected',
+  withGroups(SMALL, async (t, c) => {
+    const { broker, store, commit, trySend, send, numbersIn } = await onSmallDisk(c)
+    const { disk } = broker.platform
+    const remove = disk.remove.bind(disk)
+    disk.remove = path => c.pause(100).then(() => remove(path))
+    await commit('G', 'T', 0)
+    await send('T', '0'.padEnd(BODY_BYTES))
+    const errors: Error[] = []
+    for (let n = 0; n < 3 * MESSAGES_PER_DISK; n++) {
+      const error = await trySend('Filler', {}, 'x'.repeat(BODY_BYTES))
+      if (error !== null) errors.push(error)
+      if (n % 8 === 0) await commit('Fast', 'Filler', store.queues.maxOffset('Filler', 0))
+    }
+    t.equal(errors[0]?.message, undefined, `${errors.length} were rejected`)
+    t.strictSame(await numbersIn('T', 1), [0])
   })
 )

@@ -44,7 +44,7 @@ export const RETENTION_BUGS: readonly Mutant[] = [
     'Math.max(offset + 1, queue.minOffset)'
   ]),
   bug('O8', 'a long reserve.time is no debt', [
-    'retention/survey',
+    'retention/debts',
     'timeToLiveMs(tables.topics.get(topic)) > Math.max(0, reservedMs)',
     'false'
   ]),

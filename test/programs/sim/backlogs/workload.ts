@@ -50,6 +50,8 @@ const CONSUME_MS = 700
 const RETRY_MS = 200
 /** Retention starts at 85 % of a disk, and may have freed some of it before an observation. */
 const SHORT_FROM = 0.8
+/** Sends may be rejected from this fraction of a disk. */
+const REJECTED_FROM = 0.9
 /** Without faults, retention frees a disk within this time, ms. */
 const RETENTION_MS = 10_000
 /** Topics expire, and the absence of groups is recorded, once in this time, ms. */
@@ -270,14 +272,16 @@ export class Backlogs {
     }
   }
 
-  /** See `PAUSE_FROM`. Faults may stop retention for as long as they last. */
+  /**
+   * See `PAUSE_FROM`. Faults may stop retention for as long as they last. Without them, the leader
+   * must slow the sender itself.
+   */
   async #untilSpace(): Promise<void> {
     const { scheduler } = this.#host
-    const fromMs = scheduler.nowMs
     const mayWait = (): boolean =>
-      scheduler.nowMs < Math.max(fromMs, this.#lastMs.disturbed + NEW_TERM_MS) + RETENTION_MS
+      scheduler.nowMs < this.#lastMs.disturbed + NEW_TERM_MS + RETENTION_MS
     while (this.#usedFraction() >= PAUSE_FROM && mayWait()) await scheduler.delay(RETRY_MS / 4)
-    if (this.#usedFraction() >= PAUSE_FROM) await this.#logUsage()
+    if (this.#usedFraction() >= REJECTED_FROM) await this.#logUsage()
   }
 
   /** Logs what fills the disks, for the report of a failure that may follow. */
