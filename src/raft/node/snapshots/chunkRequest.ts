@@ -33,6 +33,8 @@ interface Pending {
 export class ChunkRequest {
   readonly #host: ChunkHost
   #pending: Pending | null = null
+  /** The last request that was given up. */
+  #abandoned: Pending | null = null
   #lastChunkMs = 0
 
   constructor(host: ChunkHost) {
@@ -71,9 +73,13 @@ export class ChunkRequest {
   /** Accepts a chunk, or drops it if it is not awaited. */
   reply(source: string, reply: FileRangeReply, payload: Buffer): void {
     const pending = this.#pending
-    if (pending === null || source !== pending.from.source) return
+    if (pending === null || !isReplyTo(pending, source, reply)) {
+      // On a link that is too thin for the first timeouts, every fetch would be given up.
+      if (this.#abandoned !== null && isReplyTo(this.#abandoned, source, reply))
+        this.#lastChunkMs = this.#host.clock.monotonicMs() - this.#abandoned.requestedMs
+      return
+    }
     const { snapshotId, name, offset, length } = pending.range
-    if (reply.snapshotId !== snapshotId || reply.name !== name || reply.offset !== offset) return
     if (reply.gone) {
       this.#resolve('gone')
       return
@@ -85,11 +91,13 @@ export class ChunkRequest {
       return
     }
     this.#lastChunkMs = this.#host.clock.monotonicMs() - pending.requestedMs
+    this.#abandoned = null
     // The payload is a view of the socket's buffer.
     this.#resolve({ bytes: Buffer.from(payload), fileBytes: reply.fileBytes })
   }
 
   cancel(): void {
+    this.#abandoned = this.#pending
     this.#resolve('noReply')
   }
 
@@ -99,4 +107,11 @@ export class ChunkRequest {
     pending?.timer?.cancel()
     pending?.resolve(chunk)
   }
+}
+
+function isReplyTo({ from, range }: Pending, source: string, reply: FileRangeReply): boolean {
+  const { snapshotId, name, offset } = range
+  const isOfRange =
+    reply.snapshotId === snapshotId && reply.name === name && reply.offset === offset
+  return isOfRange && source === from.source
 }
