@@ -61,9 +61,7 @@ const rejected = (reason: string): KindCell => ({ works: false, reason })
 const NO_PRIORITIES = rejected('its queues are not priority levels')
 const NO_LITE_TOPICS = rejected('no subscriber would receive the message')
 const KEYS_MOVE = works('keys may move to other queues, so drain an ordered topic first')
-const DRAIN_FIRST = works(
-  'reduce the write queues first, and the read queues once they are drained'
-)
+const STAYS_READABLE = works('a queue stays readable until its messages are consumed')
 const BREAKS_ORDER = rejected('more queues would break its order')
 const BROKER_MANAGED = rejected('the brokers manage its messages')
 
@@ -81,7 +79,7 @@ export const TOPIC_KINDS: Readonly<Record<TopicKind, KindRow>> = {
       jobList: WORKS,
       timeToLive: WORKS,
       moreQueues: KEYS_MOVE,
-      fewerQueues: DRAIN_FIRST,
+      fewerQueues: STAYS_READABLE,
       spread: works('a FIFO topic, or one created with `-o true`, stays where it is')
     }
   },
@@ -98,7 +96,7 @@ export const TOPIC_KINDS: Readonly<Record<TopicKind, KindRow>> = {
       jobList: rejected('list those of the topic that the messages were sent to'),
       timeToLive: works('for dead letters only; retries expire with their original'),
       moreQueues: WORKS,
-      fewerQueues: DRAIN_FIRST,
+      fewerQueues: STAYS_READABLE,
       spread: works('each broker group creates its own')
     }
   },
@@ -149,7 +147,7 @@ export const TOPIC_KINDS: Readonly<Record<TopicKind, KindRow>> = {
       jobList: works('a list has the order of storage, not of priority'),
       timeToLive: WORKS,
       moreQueues: works('each new queue is a higher priority'),
-      fewerQueues: DRAIN_FIRST,
+      fewerQueues: STAYS_READABLE,
       spread: works('each broker group orders only its own messages')
     }
   },
@@ -166,7 +164,7 @@ export const TOPIC_KINDS: Readonly<Record<TopicKind, KindRow>> = {
       jobList: WORKS,
       timeToLive: WORKS,
       moreQueues: works('keys keep their order; drain the messages without a key first'),
-      fewerQueues: works('keys keep their order; drain the messages without a key first'),
+      fewerQueues: works('keys keep their order; a queue stays readable until it is consumed'),
       spread: BREAKS_ORDER
     }
   },

@@ -7,6 +7,7 @@ import {
   RequestCode,
   ResponseCode,
   response,
+  TopicConfig,
   TopicRouteData,
   TopicStatsTable
 } from '../../src/protocol/index.ts'
@@ -49,6 +50,11 @@ async function startGroups(
       server.handle(RequestCode.GET_TOPIC_STATS_INFO, () =>
         response(ResponseCode.SUCCESS, null, {}, TopicStatsTable.encode(TopicStatsTable.of()))
       )
+      server.handle(RequestCode.GET_TOPIC_CONFIG, () => {
+        const [count, perm] = group.queues
+        const config = { topicName: 'T', readQueueNums: count, writeQueueNums: count, perm }
+        return response(ResponseCode.SUCCESS, null, {}, TopicConfig.encode(TopicConfig.of(config)))
+      })
       await server.start()
       servers.push(server)
       group.addresses.set(id, `${HOST}:${server.port}`)
@@ -167,7 +173,7 @@ t.test('a change waits for a broker group that is electing its leader', async t 
   const leaderless = during(() => {})
   const missed = /b: no leader; the other broker groups were reached/
   t.match(await run('updateTopic -t T -c C', leaderless), { status: 1, err: missed })
-  t.strictSame(a.asked.splice(0), ['0 17 8 6'])
+  t.strictSame(a.asked.splice(0), ['0 17 4 6'])
   const err = /b: no leader(?!.*may still delete)/
   t.match(await run('deleteTopic -t T -c C', leaderless), { status: 1, out: '', err })
   const deleted = String(RequestCode.DELETE_TOPIC_IN_NAMESRV)
@@ -180,5 +186,5 @@ t.test('a change waits for a broker group that is electing its leader', async t 
     b.addresses.set(0, address)
   })
   t.match(await run('updateTopic -t T -c C', elected), { status: 0, err: '' })
-  t.strictSame(b.asked, ['2 17 8 6'])
+  t.strictSame(b.asked, ['2 17 4 6'])
 })

@@ -12,7 +12,8 @@ import {
   ResponseCode,
   response,
   SubscriptionGroupConfig,
-  SubscriptionGroupWrapper
+  SubscriptionGroupWrapper,
+  TopicConfigSerializeWrapper
 } from '../../src/protocol/index.ts'
 import {
   RecordedServer,
@@ -56,20 +57,37 @@ async function started(test: Tap): Promise<RecordedServer> {
 
 type Tap = Pick<typeof t, 'teardown'>
 
+/** Responds as 4.9 does to the reads before a change: it can only list all topics or groups. */
+function withoutSettings(server: RecordedServer): void {
+  for (const code of [RequestCode.GET_TOPIC_CONFIG, RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG])
+    server.on(code, () => response(ResponseCode.REQUEST_CODE_NOT_SUPPORTED))
+  const topics = TopicConfigSerializeWrapper.encode(TopicConfigSerializeWrapper.of())
+  server.on(RequestCode.GET_ALL_TOPIC_CONFIG, () => response(0, null, null, topics))
+  server.play(RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG, 0)
+}
+
 /** Commands whose recorded output can be reproduced from one set of recorded responses. */
 const EXACT: Record<string, (server: RecordedServer) => void> = {
   topicRoute: () => {},
   topicStatus: server => server.play(RequestCode.GET_TOPIC_STATS_INFO, 0),
   topicClusterList: () => {},
   topicList: server => server.play(RequestCode.GET_ALL_TOPIC_LIST_FROM_NAMESERVER, 1),
-  updateTopic: () => {},
-  'updateTopic-broker': server => server.play(RequestCode.UPDATE_AND_CREATE_TOPIC, 0),
+  updateTopic: server => {
+    withoutSettings(server)
+    server.on(RequestCode.GET_ROUTEINFO_BY_TOPIC, () => response(ResponseCode.TOPIC_NOT_EXIST))
+    server.play(RequestCode.UPDATE_AND_CREATE_TOPIC, 0)
+  },
+  'updateTopic-broker': server => {
+    withoutSettings(server)
+    server.play(RequestCode.UPDATE_AND_CREATE_TOPIC, 0)
+  },
   updateTopicPerm: server => {
+    withoutSettings(server)
     server.play(RequestCode.GET_ROUTEINFO_BY_TOPIC, 9)
     server.play(RequestCode.UPDATE_AND_CREATE_TOPIC, 0)
   },
   deleteTopic: server => server.play(RequestCode.GET_TOPIC_STATS_INFO, 0),
-  updateSubGroup: () => {},
+  updateSubGroup: withoutSettings,
   deleteSubGroup: server => {
     const group = SubscriptionGroupConfig.of({ groupName: 'cap_group' })
     const groups = { subscriptionGroupTable: new Map([[group.groupName, group]]) }

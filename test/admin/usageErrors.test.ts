@@ -15,7 +15,7 @@ t.test('mqadmin reports the attributes that it set, and a broker given to -n', a
   const update = ['updateTopic', '-b', address, '-t', 'Orders', '-a', '+order.by=KEY']
   t.match(
     (await mqadmin(...update, '-n', cluster.nameServer)).text,
-    'order=false, attributes={+order.by=KEY}]'
+    'order=false, attributes={order.by=KEY}]'
   )
   for (const command of [['topicList'], ['clusterList'], ['topicRoute', '-t', 'Orders'], ['check']])
     t.match(

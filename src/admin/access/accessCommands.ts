@@ -1,6 +1,6 @@
 import { command } from '../cli/command.ts'
 import { readSecret } from '../cli/input.ts'
-import { booleanOr, integer, required, TARGET, value } from '../cli/options.ts'
+import { boolean, integer, required, TARGET, value } from '../cli/options.ts'
 import { atEach } from '../cli/reach.ts'
 import { table, timeText } from '../text/format.ts'
 import { applyToEachGroup, successText } from './groupChange.ts'
@@ -28,7 +28,7 @@ export const updateAclConfig = command({
     defaultGroupPerm: value('u', 'default group permission, likewise'),
     topicPerms: value('t', 'topic permissions, such as topicA=DENY,topicD=SUB'),
     groupPerms: value('g', 'group permissions, likewise'),
-    admin: booleanOr('m', 'true or false', false),
+    admin: value('m', 'true or false (new account: false)', boolean),
     keepOldSeconds: value(
       'k',
       'the replaced secret key stays valid for so many seconds; 0 ends it',
@@ -43,7 +43,12 @@ export const updateAclConfig = command({
       groupPerms: options.groupPerms?.split(',') ?? null
     }
     const secretKey = (await readSecret(context.io, options.secretKey))!
-    const change = { ...account, secretKey, keepOldSeconds: options.keepOldSeconds ?? undefined }
+    const change = {
+      ...account,
+      admin: admin ?? undefined,
+      secretKey,
+      keepOldSeconds: options.keepOldSeconds ?? undefined
+    }
     const put = (address: string) => context.admin.access.putAccount(address, change)
     const revocation = () => ({ username: accessKey, password: secretKey })
     for await (const broker of applyToEachGroup(context, options, put, revocation))

@@ -1,4 +1,5 @@
 import type { AuthAcl, AuthUser } from '../../client/index.ts'
+import { reasonOf } from '../../platform/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError, UsageError } from '../cli/errors.ts'
 import { readSecret } from '../cli/input.ts'
@@ -230,35 +231,51 @@ const POLICY_OPTIONS = {
   resources: required('r', 'such as Topic:orders,Group:g*', nameList),
   actions: required('a', 'Pub, Sub, Create, Update, Delete, Get, List, Backup or All', nameList),
   decision: required('d', 'Allow or Deny'),
-  sourceIp: value('i', 'only from these addresses, such as 10.0.0.0/8', nameList, [])
+  sourceIp: value('i', `only from these addresses, such as 10.0.0.0/8; '' for any`, nameList)
+}
+
+/** Returns the name in a resource such as `Topic:Orders`. Unlike the type, its case matters. */
+function nameOf(resource: string): string {
+  return resource.slice(resource.indexOf(':') + 1)
 }
 
 function ruleText(rule: Record<'actions' | 'sourceIps' | 'decision', unknown>): string {
   return `${rule.actions} ${rule.sourceIps} ${rule.decision}`.toLowerCase()
 }
 
-/** Stores the policy. It revokes nothing if it allows resources that had no entry. */
+/**
+ * Stores the policy. It revokes nothing if it allows resources that had no entry. Without `-i`,
+ * the entry of a resource keeps its addresses.
+ */
 function putPolicy(
   context: CommandContext,
   options: Values<typeof POLICY_OPTIONS>,
   method: 'createAcl' | 'updateAcl'
 ): AsyncGenerator<{ brokerAddr: string }> {
-  const { subject, resources, actions, sourceIp: sourceIps, decision } = options
-  const entries = resources.map(resource => ({ resource, actions, sourceIps, decision }))
-  const names = resources.map(resource => resource.toLowerCase())
+  const { subject, resources, actions, sourceIp, decision } = options
   let revokes = decision.toLowerCase() !== 'allow'
   let isStored = false
-  const isReplaced = (old: ReturnType<typeof entriesOf>[number]): boolean => {
-    const isSame = ruleText(old) === ruleText({ actions, sourceIps, decision })
-    // The new entry can reach a later group before this command does.
-    return names.includes(old.resource.toLowerCase()) && !(isStored && isSame)
-  }
   const put = async (address: string): Promise<void> => {
-    // An operator may lack the permission to read it.
-    revokes ||= await context.admin.auth.acl(address, subject).then(
-      old => old !== null && entriesOf(old).some(isReplaced),
-      () => true
+    const present = await context.admin.auth.acl(address, subject).then(
+      acl => (acl === null ? [] : entriesOf(acl)),
+      (error: unknown) => {
+        // An operator may lack the permission to read it.
+        if (sourceIp === null && method === 'updateAcl')
+          throw new CommandError(
+            `${reasonOf(error)}. To set the addresses instead of reading them, pass -i`
+          )
+        revokes = true
+        return []
+      }
     )
+    const entries = resources.map(resource => {
+      const replaced = present.filter(old => old.resource.toLowerCase() === resource.toLowerCase())
+      const kept = replaced.find(old => nameOf(old.resource) === nameOf(resource))
+      const entry = { resource, actions, sourceIps: sourceIp ?? kept?.sourceIps ?? [], decision }
+      // The new entry can reach a later group before this command does.
+      revokes ||= replaced.some(old => !isStored || ruleText(old) !== ruleText(entry))
+      return entry
+    })
     await context.admin.auth[method](address, subject, { policies: [{ entries }] })
     isStored = true
   }

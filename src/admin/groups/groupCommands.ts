@@ -1,4 +1,9 @@
-import { anyAddress, type ConsumerConnection } from '../../client/index.ts'
+import {
+  anyAddress,
+  attributeChangesOf,
+  type ConsumerConnection,
+  type GroupChange
+} from '../../client/index.ts'
 import { nullOnCode } from '../../client/parts.ts'
 import {
   DLQ_PREFIX,
@@ -6,48 +11,57 @@ import {
   GroupRetryPolicy,
   languageName,
   retryTopic,
-  SubscriptionGroupConfig,
+  tryParseJson,
   versionName
 } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError, UsageError } from '../cli/errors.ts'
-import { booleanOr, integerOr, required, TARGET, value } from '../cli/options.ts'
+import { boolean, booleanOr, integer, required, TARGET, value } from '../cli/options.ts'
 import { atEach, fromAny, fromEach, type WithAdmin } from '../cli/reach.ts'
 import { fieldsText, format, table, textOf } from '../text/format.ts'
 import { deletedTopicText, hasTopic, parseAttributes } from '../topics/topicCommands.ts'
 import { routeOrNull } from '../topics/topicQueries.ts'
 
+/** RocketMQ's `mqadmin` creates groups with these settings, unlike its brokers. */
+const NEW_GROUP = { consumeFromMinEnable: false, consumeBroadcastEnable: false }
+
 export const updateSubGroup = command({
   name: 'updateSubGroup',
-  description: 'Create a consumer group or change it; omitted options return to their defaults',
+  description: 'Create a consumer group, or change the settings that the options name',
   example: '-c RaftCluster -g shipping -r 5',
   options: {
     ...TARGET,
     groupName: required('g', 'name of the consumer group'),
-    consumeEnable: booleanOr('s', 'may consume, true or false', true),
-    consumeFromMinEnable: booleanOr('m', 'may start at the first message', false),
-    consumeBroadcastEnable: booleanOr('d', 'may broadcast', false),
-    consumeMessageOrderly: booleanOr('o', 'consumes in order', false),
-    retryQueueNums: integerOr('q', 'queues of the retry topic', 1),
-    retryMaxTimes: integerOr('r', 'deliveries until a message is a dead letter', 16),
-    brokerId: integerOr('i', 'broker id to consume from', 0),
-    whichBrokerWhenConsumeSlowly: integerOr('w', 'broker id for consumers that lag', 1),
-    notifyConsumerIdsChanged: booleanOr('a', 'notify members of changes', true),
+    consumeEnable: value('s', 'may consume, true or false (new group: true)', boolean),
+    consumeFromMinEnable: value('m', 'may start at the first message (new group: false)', boolean),
+    consumeBroadcastEnable: value('d', 'may broadcast (new group: false)', boolean),
+    consumeMessageOrderly: value('o', 'consumes in order (new group: false)', boolean),
+    retryQueueNums: value('q', 'queues of the retry topic (new group: 1)', integer),
+    retryMaxTimes: value('r', 'retries until a message is a dead letter (new group: 16)', integer),
+    brokerId: value('i', 'broker id to consume from (new group: 0)', integer),
+    whichBrokerWhenConsumeSlowly: value(
+      'w',
+      'broker id for consumers that lag (new group: 1)',
+      integer
+    ),
+    notifyConsumerIdsChanged: value('a', 'notify members of changes (new group: true)', boolean),
     groupRetryPolicy: value('p', 'retry intervals for 5.x clients, as JSON', parseRetryPolicy),
     attributes: value('', 'attributes, e.g. +key=value,-key2')
   },
   async *run(context, options) {
-    const { brokerAddr, clusterName, attributes, groupRetryPolicy, ...rest } = options
-    const { notifyConsumerIdsChanged: notifyConsumerIdsChangedEnable, ...settings } = rest
-    const config = SubscriptionGroupConfig.of({
-      ...settings,
-      notifyConsumerIdsChangedEnable,
-      attributes: parseAttributes(attributes),
-      ...(groupRetryPolicy === null ? {} : { groupRetryPolicy })
-    })
+    const { brokerAddr, clusterName, groupName, attributes, ...rest } = options
+    const { notifyConsumerIdsChanged: notifyConsumerIdsChangedEnable, ...others } = rest
+    const settings = Object.entries({ ...others, notifyConsumerIdsChangedEnable })
+    const change: GroupChange = {
+      ...Object.fromEntries(settings.filter(([, setting]) => setting !== null)),
+      attributes: attributeChangesOf(parseAttributes(attributes))
+    }
+    const { topics } = context.admin
+    const elsewhere = clusterName && (await context.admin.groupInCluster(clusterName, groupName))
+    const initial = elsewhere || NEW_GROUP
     yield* atEach(context, context.targets({ brokerAddr, clusterName }), async function* (address) {
-      await context.admin.topics.putGroup(address, config)
-      yield { brokerAddr: address, ...config }
+      const { after } = await topics.changeGroup(address, groupName, change, { initial })
+      yield { brokerAddr: address, ...after }
     })
   },
   text: ({ brokerAddr }) => `create subscription group to ${brokerAddr} success.\n`,
@@ -56,12 +70,29 @@ export const updateSubGroup = command({
 })
 
 function parseRetryPolicy(text: string): GroupRetryPolicy {
+  const example = '{"type":"CUSTOMIZED","customizedRetryPolicy":{"next":[1000,5000]}}'
+  let policy: GroupRetryPolicy
   try {
-    return GroupRetryPolicy.decode(Buffer.from(text))
+    policy = GroupRetryPolicy.decode(Buffer.from(text))
   } catch (error) {
-    const example = '{"type":"CUSTOMIZED","customizedRetryPolicy":{"next":[1000,5000]}}'
     throw new UsageError(`-p needs JSON such as ${example}`, { cause: error })
   }
+  const unknown = unreadField(tryParseJson(text), policy)
+  if (unknown !== null)
+    throw new UsageError(`-p has no field "${unknown}": use JSON such as ${example}`)
+  return policy
+}
+
+/** Returns a field of the `given` JSON that its decoded form lacks, or null. */
+function unreadField(given: unknown, decoded: unknown): string | null {
+  if (typeof given !== 'object' || given === null || Array.isArray(given)) return null
+  for (const [name, field] of Object.entries(given)) {
+    if (field === null) continue
+    const read = (decoded as Record<string, unknown>)[name]
+    const unknown = read === undefined ? name : unreadField(field, read)
+    if (unknown !== null) return unknown
+  }
+  return null
 }
 
 export const deleteSubGroup = command({

@@ -1,11 +1,9 @@
-/** Unlike `updateSubGroup --attributes`, these commands keep a group's other settings. */
-import { anyAddress } from '../../client/index.ts'
+import { type AttributeChanges, anyAddress } from '../../client/index.ts'
 import {
   GATEWAY_GROUP,
   PROTECTED_ATTRIBUTE,
   RELEASED_ATTRIBUTE,
   releasedTopics,
-  SubscriptionGroupConfig,
   withRelease
 } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
@@ -29,10 +27,10 @@ export const protectBacklog = command({
     enable: booleanOr('e', 'false ends the protection', true)
   },
   async *run(context, { group, cluster, enable }) {
-    const changesOf = (released: readonly string[]): [string, string][] => {
-      const changes: [string, string][] = [[`+${PROTECTED_ATTRIBUTE}`, String(enable)]]
-      return enable && released.length > 0 ? [...changes, [`-${RELEASED_ATTRIBUTE}`, '']] : changes
-    }
+    const changesOf = (released: readonly string[]): AttributeChanges => ({
+      [PROTECTED_ATTRIBUTE]: String(enable),
+      [RELEASED_ATTRIBUTE]: enable && released.length > 0 ? null : undefined
+    })
     let hasOffsets = false
     for await (const brokerAddr of changeAttributes(context, cluster, group, changesOf)) {
       const { offsetTable } = await context.admin.offsets.consumeStats(brokerAddr, group)
@@ -59,9 +57,9 @@ export const releaseBacklog = command({
     if (!topic.startsWith('%') && (await routeOrNull(context, topic)) === null)
       throw new CommandError(`there is no topic ${topic}`)
     const nowMs = context.platform.clock.wallMs()
-    const changesOf = (released: readonly string[]): [string, string][] => [
-      [`+${RELEASED_ATTRIBUTE}`, withRelease(released, topic, nowMs)]
-    ]
+    const changesOf = (released: readonly string[]): AttributeChanges => ({
+      [RELEASED_ATTRIBUTE]: withRelease(released, topic, nowMs)
+    })
     for await (const brokerAddr of changeAttributes(context, cluster, group, changesOf))
       yield { brokerAddr, group, topic }
   },
@@ -74,20 +72,19 @@ async function* changeAttributes(
   context: CommandContext,
   cluster: string | null,
   groupName: string,
-  changesOf: (released: readonly string[]) => [string, string][]
+  changesOf: (released: readonly string[]) => AttributeChanges
 ): AsyncGenerator<string> {
   const { topics } = context.admin
   const addresses = (await context.groups(cluster)).map(each => anyAddress(each)!)
   let isKnown = false
   yield* atEach(context, addresses, async function* (address) {
-    const present = (await topics.groups(address)).get(groupName)
+    const present = await topics.findGroup(address, groupName)
     // The gateways' group stands for their subscribers, also where it has never pulled.
-    const exists = present !== undefined || groupName === GATEWAY_GROUP
+    const exists = present !== null || groupName === GATEWAY_GROUP
     if (!exists && !(await hasGroupState(context, address, groupName))) return
     isKnown = true
-    const config = present ?? SubscriptionGroupConfig.of({ groupName })
-    const changes = changesOf(releasedTopics(config.attributes.get(RELEASED_ATTRIBUTE)))
-    await topics.putGroup(address, { ...config, attributes: new Map(changes) })
+    const attributes = changesOf(releasedTopics(present?.attributes.get(RELEASED_ATTRIBUTE)))
+    await topics.changeGroup(address, groupName, { attributes }, { present })
     yield address
   })
   if (!isKnown) throw new CommandError(`there is no consumer group ${groupName}`)

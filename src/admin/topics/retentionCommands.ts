@@ -84,7 +84,6 @@ export function storageText(row: StorageRow): string {
   )
 }
 
-/** Unlike `updateTopic -a`, it keeps the topic's other settings. */
 export const setRetention = command({
   name: 'setRetention',
   description: "Set a topic's retention (reserve.time). Older messages expire, even if unconsumed",
@@ -105,14 +104,9 @@ export const setRetention = command({
       return address
     })
     yield* atEach(context, leaders, async function* (brokerAddr) {
-      const config = await topics.config(brokerAddr, topic)
-      const change = `${hours === null ? '-' : '+'}${RESERVE_TIME}`
-      // Brokers reject the removal of an attribute that is not set.
-      if (hours !== null || config.attributes.has(RESERVE_TIME)) {
-        const attributes = new Map([[change, String(hours)]])
-        const { remark } = await topics.put(brokerAddr, { ...config, attributes })
-        if (remark) context.warn(remark)
-      }
+      const attributes = { [RESERVE_TIME]: hours === null ? null : retention }
+      const { remark } = await topics.change(brokerAddr, topic, { attributes })
+      if (remark) context.warn(remark)
       yield { brokerAddr, topic, hours }
     })
   },

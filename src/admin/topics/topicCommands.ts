@@ -1,22 +1,22 @@
 import {
+  attributeChangesOf,
+  type ChangeResult,
   groupsIn,
   isMissing,
-  isRejection,
   leaderAddress,
-  orderedGroups
+  orderedGroups,
+  type TopicChange
 } from '../../client/index.ts'
-import { RequestCode, ResponseCode, TopicConfig, TopicSysFlag } from '../../protocol/index.ts'
+import {
+  keepsOrder,
+  RequestCode,
+  ResponseCode,
+  type TopicConfig,
+  TopicSysFlag
+} from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError, nullOn, UsageError } from '../cli/errors.ts'
-import {
-  booleanOr,
-  integer,
-  integerOr,
-  required,
-  TARGET,
-  type Target,
-  value
-} from '../cli/options.ts'
+import { boolean, integer, required, TARGET, type Target, value } from '../cli/options.ts'
 import { atEach, fromEach } from '../cli/reach.ts'
 import { deleteEntry } from '../cluster/kvEntries.ts'
 import { permText } from '../text/format.ts'
@@ -39,45 +39,51 @@ export function topicConfigText(config: TopicConfig): string {
 
 export const updateTopic = command({
   name: 'updateTopic',
-  description: 'Create a topic or change it; omitted options return to their defaults',
+  description: 'Create a topic, or change the settings that the options name',
   example: '-c RaftCluster -t Orders -r 8 -w 8',
   options: {
     ...TARGET,
     ...TOPIC,
-    readQueueNums: integerOr('r', 'number of queues to read', 8),
-    writeQueueNums: integerOr('w', 'number of queues to write', 8),
-    perm: integerOr('p', 'permission: 2 write, 4 read, 6 both', 6),
-    order: booleanOr('o', 'ordered topic, true or false', false),
-    unit: booleanOr('u', 'unit topic, true or false', false),
-    hasUnitSub: booleanOr('s', 'has unit subscriptions, true or false', false),
+    readQueueNums: value('r', 'number of queues to read, at least -w (new topic: 8)', integer),
+    writeQueueNums: value('w', 'number of queues to write (new topic: 8)', integer),
+    perm: value('p', 'permission: 2 write, 4 read, 6 both (new topic: 6)', integer),
+    order: value('o', 'ordered topic, true or false (new topic: false)', boolean),
+    unit: value('u', 'unit topic, true or false (new topic: false)', boolean),
+    hasUnitSub: value('s', 'has unit subscriptions, true or false (new topic: false)', boolean),
     attributes: value('a', 'attributes, e.g. +key=value,+key2=value2,-key3')
   },
   async *run(context, options) {
-    const { topic: topicName, readQueueNums, writeQueueNums, perm, order } = options
-    const config = TopicConfig.of({
-      ...{ topicName, readQueueNums, writeQueueNums, perm, order },
-      topicSysFlag:
-        (options.unit ? TopicSysFlag.unit : 0) | (options.hasUnitSub ? TopicSysFlag.unitSub : 0),
-      attributes: parseAttributes(options.attributes)
-    })
+    const { admin } = context
+    const { topic, clusterName } = options
+    const change: TopicChange = {
+      readQueueNums: options.readQueueNums ?? undefined,
+      writeQueueNums: options.writeQueueNums ?? undefined,
+      perm: options.perm ?? undefined,
+      order: options.order ?? undefined,
+      attributes: attributeChangesOf(parseAttributes(options.attributes)),
+      topicSysFlag: await sysFlagOf(context, options)
+    }
+    const changeAt =
+      clusterName === null
+        ? (address: string) => admin.topics.change(address, topic, change)
+        : await admin.topicChanger(clusterName, topic, change)
     const skipped: string[] = []
+    const changed = new Map<string, TopicConfig>()
+    let isNew = false
     yield* atEach(context, context.targets(options), async function* (brokerAddr) {
-      try {
-        const { remark } = await context.admin.topics.put(brokerAddr, config)
-        if (remark) context.warn(`${brokerAddr}: ${remark}`)
-        yield { type: 'topic' as const, brokerAddr, ...config }
-      } catch (error) {
-        // The fixed list of `-o` would name the skipped group.
-        const maySkip = options.brokerAddr === null && !order
-        if (!maySkip || !isRejection(error, ResponseCode.TOPIC_NOT_EXIST)) throw error
-        skipped.push(brokerAddr)
-      }
+      const result = await changeAt(brokerAddr)
+      if (result === null) return void skipped.push(brokerAddr)
+      for (const note of notesOn(result, change)) context.warn(`${brokerAddr}: ${note}`)
+      changed.set(brokerAddr, result.after)
+      isNew ||= result.before === null
+      yield { type: 'topic' as const, brokerAddr, ...result.after }
     })
     for (const brokerAddr of skipped) yield { type: 'skipped' as const, brokerAddr }
-    if (order)
+    const isOrdered = [...changed.values()].some(config => config.order)
+    if (isOrdered && (isNew || change.order === true || change.writeQueueNums !== undefined))
       yield {
         type: 'orderConf' as const,
-        orderConf: await storeOrderConf(context, options, config)
+        orderConf: await storeOrderConf(context, options, topic, changed)
       }
   },
   text(result, { brokerAddr }) {
@@ -89,14 +95,46 @@ export const updateTopic = command({
   foot: (_, first) => (first?.type === 'topic' ? topicConfigText(first) : '')
 })
 
+/** Returns the flags that `-u` and `-s` set, which share one setting; undefined without both. */
+async function sysFlagOf(
+  { admin }: CommandContext,
+  options: Target & { topic: string; unit: boolean | null; hasUnitSub: boolean | null }
+): Promise<number | undefined> {
+  const { topic, unit, hasUnitSub, brokerAddr, clusterName } = options
+  if (unit === null && hasUnitSub === null) return undefined
+  const present = await (brokerAddr === null
+    ? admin.topicInCluster(clusterName!, topic)
+    : admin.topics.find(brokerAddr, topic))
+  const bit = (flag: number, isSet: boolean | null): number =>
+    isSet === null ? (present?.topicSysFlag ?? 0) & flag : isSet ? flag : 0
+  return bit(TopicSysFlag.unit, unit) | bit(TopicSysFlag.unitSub, hasUnitSub)
+}
+
+/** Yields the effects of a change that its options do not show. */
+function* notesOn(
+  { before, after, remark }: ChangeResult<TopicConfig>,
+  { readQueueNums }: TopicChange
+): Generator<string> {
+  const { topicName, writeQueueNums } = after
+  if (remark) yield remark
+  if (readQueueNums !== undefined && readQueueNums < writeQueueNums)
+    yield `${topicName} needs a read queue for each of its ${writeQueueNums} write queues. To have fewer, pass -w too`
+  const isOrdered = keepsOrder({ ...after, attributes: Object.fromEntries(after.attributes) })
+  if (isOrdered && before !== null && before.writeQueueNums !== writeQueueNums)
+    yield `the keys of ${topicName} move from ${before.writeQueueNums} queues to ${writeQueueNums}`
+}
+
 /** Parses attributes like RocketMQ's `AttributeParser`: names keep their sign. */
 export function parseAttributes(text: string | null): Map<string, string> {
   const attributes = new Map<string, string>()
   for (const part of (text ?? '').split(',').filter(each => each.trim() !== '')) {
-    const [name = '', setting = ''] = part.trim().split('=', 2)
+    const [name = '', ...rest] = part.trim().split('=')
+    const setting = rest.join('=')
     if (!/^[+-]./.test(name) || name.startsWith('-') !== (setting === '')) {
       throw new CommandError(`the attribute "${part}" is neither +name=value nor -name`)
     }
+    if (attributes.has(`+${name.slice(1)}`) || attributes.has(`-${name.slice(1)}`))
+      throw new CommandError(`the attribute ${name.slice(1)} is named twice`)
     attributes.set(name, setting)
   }
   return attributes
@@ -109,7 +147,8 @@ export function parseAttributes(text: string | null): Map<string, string> {
 async function storeOrderConf(
   { admin }: CommandContext,
   { brokerAddr: broker, clusterName }: Target,
-  config: TopicConfig
+  topic: string,
+  changed: ReadonlyMap<string, TopicConfig>
 ): Promise<string> {
   // The list includes missing groups, or the keys of all groups would move.
   const membership = await admin.nameServers.membership()
@@ -121,19 +160,22 @@ async function storeOrderConf(
           .filter(data => [...data.addresses.values()].includes(broker))
           .map(data => data.brokerName)
 
-  const before =
-    broker === null ? null : await admin.nameServers.kv(ORDER_NAMESPACE, config.topicName)
+  const before = broker === null ? null : await admin.nameServers.kv(ORDER_NAMESPACE, topic)
   // After a drain, a group may be listed more than once.
   const listed = orderedGroups(before ?? '')
   for (const brokerName of names)
     if (listed.every(each => each.brokerName !== brokerName)) listed.push({ brokerName, count: 0 })
+  const [first] = changed.values()
+  const queuesAt = (name: string): number => {
+    const addresses = [...(brokers.get(name)?.addresses.values() ?? [])]
+    return (addresses.map(at => changed.get(at)).find(Boolean) ?? first!).writeQueueNums
+  }
   const conf = listed
     .map(
-      ({ brokerName: name, count }) =>
-        `${name}:${names.includes(name) ? config.writeQueueNums : count}`
+      ({ brokerName: name, count }) => `${name}:${names.includes(name) ? queuesAt(name) : count}`
     )
     .join(';')
-  await admin.nameServers.putKv(ORDER_NAMESPACE, config.topicName, conf)
+  await admin.nameServers.putKv(ORDER_NAMESPACE, topic, conf)
   return conf
 }
 
@@ -203,12 +245,12 @@ export const updateTopicPerm = command({
       const before = route.queues.find(data => data.brokerName === group?.brokerName)
       if (before === undefined) return
       isFound = true
-      const { readQueueNums, writeQueueNums, topicSysFlag, perm: oldPerm } = before
-      const settings = { topicName, readQueueNums, writeQueueNums, topicSysFlag, perm }
+      const oldPerm = before.perm
       const isSkipped = only !== null && oldPerm === perm
-      const config = isSkipped ? null : TopicConfig.of(settings)
-      if (config !== null) await context.admin.topics.put(brokerAddr, config)
-      yield { brokerAddr, oldPerm, perm, config }
+      const result = isSkipped
+        ? null
+        : await context.admin.topics.change(brokerAddr, topicName, { perm })
+      yield { brokerAddr, oldPerm, perm, config: result?.after ?? null }
     })
     if (isFound) return
     throw new CommandError(

@@ -3,6 +3,7 @@ import {
   RequestCode,
   ResponseCode,
   request,
+  type SubscriptionGroupConfig,
   type TopicAttribute,
   type TopicConfig,
   textsOf
@@ -27,9 +28,15 @@ import { MessageAdmin } from './adminMessages.ts'
 import { NameServerAdmin } from './adminNameServer.ts'
 import { OffsetAdmin } from './adminOffsets.ts'
 import { QuotaAdmin } from './adminQuotas.ts'
-import { TopicAdmin } from './adminTopics.ts'
+import { type ChangeResult, TopicAdmin } from './adminTopics.ts'
 import { TrackingAdmin } from './adminTracking.ts'
-import { attributeChangesOf, checkNames, type GroupChange, type TopicChange } from './changes.ts'
+import {
+  attributeChangesOf,
+  checkNames,
+  type GroupChange,
+  settingsForFurtherGroup,
+  type TopicChange
+} from './changes.ts'
 import { absenceText, groupsIn, isMissing } from './membership.ts'
 
 /** Longer than the minute after which a broker gives up on a commit and says so, ms. */
@@ -262,7 +269,8 @@ export class Admin {
 
   /**
    * Changes the named settings of a topic in all broker groups of a cluster, and keeps all others.
-   * A broker group without the topic creates it, with the settings that it has in the others.
+   * A broker group without the topic creates it, with the settings that it has in the others. An
+   * ordered topic gets a further group only if the change names its write queues or its kind.
    *
    * @throws {@link ClientError} as for `eachLeader` and `topics.change`; `NO_ROUTE` if the route
    *   does not appear within 5 s.
@@ -273,11 +281,34 @@ export class Admin {
    * ```
    */
   async changeTopic(cluster: string, topic: string, change: TopicChange): Promise<void> {
-    const initial = await this.topicInCluster(cluster, topic)
-    throwAll(
-      await this.#atLeaders(cluster, at => this.topics.change(at, topic, change, { initial }))
-    )
+    throwAll(await this.#atLeaders(cluster, await this.topicChanger(cluster, topic, change)))
     await this.#waitForRoute(topic)
+  }
+
+  /**
+   * Returns the function that makes the change of `changeTopic` at one leader. It resolves to null
+   * for a broker group that the topic stays out of.
+   * @internal
+   */
+  async topicChanger(
+    cluster: string,
+    topic: string,
+    change: TopicChange
+  ): Promise<(leader: string) => Promise<ChangeResult<TopicConfig> | null>> {
+    const elsewhere = await this.topicInCluster(cluster, topic)
+    const initial = elsewhere && settingsForFurtherGroup(elsewhere, change)
+    return async leader => {
+      const present = await this.topics.find(leader, topic)
+      if (present === null && initial === null) return null
+      try {
+        return await this.topics.change(leader, topic, change, { present, initial: initial ?? {} })
+      } catch (error) {
+        // The name servers' list of an ordered topic's queues would name the skipped group.
+        const maySkip = !(change.order ?? elsewhere?.order)
+        if (maySkip && isRejection(error, ResponseCode.TOPIC_NOT_EXIST)) return null
+        throw error
+      }
+    }
   }
 
   /**
@@ -287,7 +318,27 @@ export class Admin {
    * @throws {@link ClientError} as for `eachLeader` and `topics.changeGroup`.
    */
   async changeGroup(cluster: string, group: string, change: GroupChange): Promise<void> {
-    throwAll(await this.#atLeaders(cluster, at => this.topics.changeGroup(at, group, change)))
+    const options = { initial: await this.groupInCluster(cluster, group) }
+    throwAll(
+      await this.#atLeaders(cluster, at => this.topics.changeGroup(at, group, change, options))
+    )
+  }
+
+  /**
+   * Returns a consumer group's settings at the first leader that has it and responds. A group that
+   * its consumers have created exists only at the broker groups that they read.
+   * @internal
+   */
+  async groupInCluster(
+    cluster: string,
+    group: string
+  ): Promise<SubscriptionGroupConfig | undefined> {
+    for (const leader of await this.leaders(cluster)) {
+      // The change reports a broker that fails.
+      const config = await this.topics.findGroup(leader, group).catch(() => null)
+      if (config !== null) return config
+    }
+    return undefined
   }
 
   /**

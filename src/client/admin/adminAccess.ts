@@ -9,15 +9,14 @@ import type * as Responses from './adminResponses.ts'
  */
 export class AccessAdmin extends AdminPart {
   /**
-   * UPDATE_AND_CREATE_ACL_CONFIG (50).
+   * UPDATE_AND_CREATE_ACL_CONFIG (50). Fields that are missing keep their values.
    * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
    *   `TIMEOUT` if it does not respond.
    */
   async putAccount(broker: string, account: Responses.AccessAccount): Promise<void> {
-    const { topicPerms, groupPerms, admin = false, ...fields } = account
+    const { topicPerms, groupPerms, ...fields } = account
     await this.caller.request(broker, RequestCode.UPDATE_AND_CREATE_ACL_CONFIG, {
       ...fields,
-      admin,
       topicPerms: topicPerms?.join(),
       groupPerms: groupPerms?.join()
     })

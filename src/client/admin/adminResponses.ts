@@ -62,8 +62,8 @@ export interface AccessAccount {
    * default, a new key revokes the old one.
    */
   keepOldSeconds?: number | undefined
-  /** Whether the account may change topics, groups, settings and accounts. Default false. */
-  admin?: boolean
+  /** Whether the account may change topics, groups, settings and accounts. False at first. */
+  admin?: boolean | undefined
   /** Addresses that need neither signature nor permission, such as `10.0.0.*`. */
   whiteRemoteAddress?: string | null
   /** Permission for topics that are not listed: `DENY`, `PUB`, `SUB` or `PUB|SUB`. */

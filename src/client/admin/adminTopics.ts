@@ -50,7 +50,12 @@ export class TopicAdmin extends AdminPart {
     const plan = planTopicChange(topic, before, change, initial)
     const header = { ...headerOf(plan.request), only: onlyOf(plan) }
     const response = await this.caller.request(broker, RequestCode.UPDATE_AND_CREATE_TOPIC, header)
-    return { ...plan, remark: remarkOf(response) }
+    const remark = remarkOf(response)
+    // The broker says so if it keeps more read queues than were requested.
+    if (remark === null || plan.after.readQueueNums >= (before?.readQueueNums ?? 0))
+      return { ...plan, remark }
+    const { readQueueNums } = (await this.find(broker, topic)) ?? plan.after
+    return { ...planTopicChange(topic, before, { ...change, readQueueNums }), remark }
   }
 
   /**

@@ -4,11 +4,15 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import {
+  CLEANUP_POLICY,
   GROUP_ATTRIBUTES,
+  keepsOrder,
   nearestName,
+  ORDER_BY,
   SubscriptionGroupConfig,
   TOPIC_ATTRIBUTES,
-  TopicConfig
+  TopicConfig,
+  TYPE_ATTRIBUTE
 } from '../../protocol/index.ts'
 import { badArgument } from '../errors.ts'
 
@@ -133,6 +137,27 @@ export function planGroupChange(
   checkChange(GROUP, change)
   const base = present ?? SubscriptionGroupConfig.of({ ...initial, groupName })
   return plan(GROUP, present, base, change)
+}
+
+/** The attributes that decide whether a topic is ordered. */
+const KIND_ATTRIBUTES: readonly string[] = [TYPE_ATTRIBUTE, ORDER_BY, CLEANUP_POLICY]
+
+/**
+ * Returns the settings with which a further broker group creates a topic that has the settings
+ * `elsewhere` in another one. Returns null if that would move the keys of an ordered topic, and the
+ * change names neither its queues nor its kind.
+ */
+export function settingsForFurtherGroup(
+  elsewhere: TopicConfig,
+  change: TopicChange
+): TopicConfig | null {
+  const attributes = [...elsewhere.attributes]
+  if (!keepsOrder({ ...elsewhere, attributes: Object.fromEntries(attributes) })) return elsewhere
+  const namesKind = KIND_ATTRIBUTES.some(name => typeof change.attributes?.[name] === 'string')
+  if (!namesKind && change.order !== true && change.writeQueueNums === undefined) return null
+  // Brokers decide by these attributes whether more queues were asked for.
+  const others = attributes.filter(([name]) => !KIND_ATTRIBUTES.includes(name))
+  return { ...elsewhere, attributes: new Map(others) }
 }
 
 /** Converts RocketMQ's notation, in which `+name` sets and `-name` removes. A bare name sets. */

@@ -57,10 +57,13 @@ t.test('a topic gets more or fewer queues', async t => {
     await client.send('Back', 'old', { queueId: 1 })
     await commit('stays', 'Back', 1, 0)
     await resize('Back', 1, 1)
+    t.equal(broker.topics.find('Back')?.readQueueNums, 2, 'what it had not read waits for it')
+    await commit('stays', 'Back', 1, 1)
+    await resize('Back', 1, 1)
     await commit('later', 'Back', 0, 0)
     await resize('Back', 2, 2)
     t.equal(await begin('later', 'Back', 1), 0, 'it joined while the queue was gone')
-    t.equal(await begin('stays', 'Back', 1), 0, 'what it had not read waits for it')
+    t.equal(await begin('stays', 'Back', 1), 1, 'it keeps its offset')
   })
 
   t.test('messages bound for a removed queue go to an existing one', async t => {

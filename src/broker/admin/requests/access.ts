@@ -146,7 +146,7 @@ export const accessAdminHandlers: Handlers<SecurityContext> = {
       accessKey: header.accessKey ?? '',
       secretKey: header.secretKey ?? '',
       whiteRemoteAddress: header.whiteRemoteAddress ?? null,
-      admin: header.admin === true,
+      admin: header.admin ?? null,
       defaultTopicPerm: header.defaultTopicPerm || null,
       defaultGroupPerm: header.defaultGroupPerm || null,
       topicPerms: list(header.topicPerms),

@@ -21,7 +21,13 @@ import {
   TopicStatsTable,
   topicProblemText
 } from '../../../protocol/index.ts'
-import { CLUSTER, isStatic, mandatory, type StaticTopic } from '../../../store/index.ts'
+import {
+  CLUSTER,
+  isStatic,
+  mandatory,
+  type StaticTopic,
+  type TopicSettings
+} from '../../../store/index.ts'
 import { type Caller, catching, type Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { StatName } from '../../core/stats/index.ts'
@@ -37,7 +43,13 @@ import { shownRange } from '../../metadata/offsets/index.ts'
 import { isLiteParent, queueCount } from '../../metadata/topics/index.ts'
 import { reserveTimeProblem } from '../conditions/index.ts'
 import type { AdminContext } from '../context.ts'
-import { withOnlyNamed } from './attributes.ts'
+import { AttributeError, withOnlyNamed } from './attributes.ts'
+import {
+  keptQueuesRemark,
+  UNNAMED_QUEUES,
+  unnamedMoveProblem,
+  withReadableQueues
+} from './queueChange.ts'
 import {
   changeFailed,
   invalidParameter,
@@ -165,6 +177,50 @@ async function queueRange(
   return { lastUpdateTimestamp, ...range }
 }
 
+/**
+ * Returns the topic's new settings. `unnamed` is the default number of queues of a tool that does
+ * not say which settings its user has named, or null. Throws AttributeError.
+ */
+function checkedSettings(
+  requested: TopicConfig,
+  unnamed: number | null,
+  broker: AdminContext
+): TopicSettings {
+  const present = broker.topics.find(requested.topicName)
+  if (present === undefined || unnamed === null) return topicSettingsOf(requested, broker)
+  // RocketMQ's brokers also keep the flag, which they take from the name servers' list of queues.
+  const settings = topicSettingsOf(
+    { ...requested, order: requested.order || present.order },
+    broker
+  )
+  const problem = unnamedMoveProblem(settings, present, unnamed, broker.store)
+  if (problem !== null) throw new AttributeError(problem)
+  return settings
+}
+
+/** Stores the settings, with the read queues that consumers need. Rejects like `putTopic`. */
+async function changeTopic(
+  requested: TopicSettings,
+  caller: Caller,
+  broker: AdminContext,
+  ifAbsent = false
+): Promise<void> {
+  const { term, store, topics } = broker
+  const topic = requested.topicName
+  const present = topics.find(topic)
+  const mayRemove =
+    !ifAbsent && present !== undefined && queueCount(requested) < queueCount(present)
+  if (mayRemove) await store.offsets.awaitApplied()
+  await putTopic(term, withReadableQueues(requested, present, store), caller, broker, ifAbsent)
+  if (!mayRemove) return
+  // Sends may have reached the removed queues while the change was being committed.
+  await term.barrier({ topic })
+  const stored = topics.find(topic)
+  const needed = stored && withReadableQueues(stored, present, store)
+  if (needed && needed.readQueueNums > stored.readQueueNums)
+    await putTopic(term, needed, caller, broker)
+}
+
 const topicUpdates = catching<AdminContext>(changeFailed, {
   /** Name servers are notified before the response is sent. */
   async UPDATE_AND_CREATE_TOPIC(request, caller, broker) {
@@ -176,12 +232,18 @@ const topicUpdates = catching<AdminContext>(changeFailed, {
     )
     const rejection = topicRejection(request, requested, broker)
     if (rejection !== null) return rejection
-    const { ifAbsent = false } = request.header
-    await putTopic(broker.term, topicSettingsOf(requested, broker), caller, broker, ifAbsent)
+    const { ifAbsent = false, only = null } = request.header
+    const unnamed = only === null && !ifAbsent ? UNNAMED_QUEUES.single : null
+    await changeTopic(checkedSettings(requested, unnamed, broker), caller, broker, ifAbsent)
     await broker.registration.topicsChanged([requested.topicName])
-    // Our mqadmin shows the remark, RocketMQ's does not.
     const topic = broker.topics.find(requested.topicName)
-    return response(ResponseCode.SUCCESS, topic ? reserveTimeProblem(topic, broker.config) : null)
+    if (topic === undefined) return success()
+    // Our mqadmin shows the remark, RocketMQ's does not.
+    const remarks = [
+      ifAbsent ? null : keptQueuesRemark(topic, requested.readQueueNums),
+      reserveTimeProblem(topic, broker.config)
+    ]
+    return response(ResponseCode.SUCCESS, remarks.filter(each => each !== null).join('. ') || null)
   },
 
   /**
@@ -199,9 +261,9 @@ const topicUpdates = catching<AdminContext>(changeFailed, {
     for (const requested of list) {
       const rejection = topicRejection(request, requested, broker)
       if (rejection !== null) return rejection
-      topics.push(topicSettingsOf(requested, broker))
+      topics.push(checkedSettings(requested, UNNAMED_QUEUES.list, broker))
     }
-    await Promise.all(topics.map(topic => putTopic(broker.term, topic, caller, broker)))
+    await Promise.all(topics.map(topic => changeTopic(topic, caller, broker)))
     await broker.registration.topicsChanged(topics.map(topic => topic.topicName))
     return success()
   }

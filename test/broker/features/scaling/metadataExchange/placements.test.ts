@@ -160,7 +160,8 @@ t.test(
       t.same([a.topics.find(name)?.perm, b.topics.find(name)], [4, undefined])
     }
     await c.run(`updateTopic -b ${b.address} -t Keyed ${ORDERED.Keyed}`)
-    await c.run('updateTopic -c C -t Fifo')
+    t.match(await c.run('updateTopic -c C -t Fifo'), `not created at ${b.address}`)
+    await c.run('updateTopic -c C -t Fifo -w 8')
     t.same(b.topics.find('Fifo')?.attributes, { 'message.type': 'FIFO' })
     await b.term.execute({ type: 'putTopic', topic: newTopic('Compacted', 1) }, CLUSTER)
     await c.pause(3_000)

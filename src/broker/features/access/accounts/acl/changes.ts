@@ -7,7 +7,7 @@ import { isPermission } from './permissions.ts'
 export interface AccountFields {
   readonly accessKey: string
   readonly secretKey: string
-  readonly admin: boolean
+  readonly admin: boolean | null
   readonly whiteRemoteAddress: string | null
   readonly defaultTopicPerm: string | null
   readonly defaultGroupPerm: string | null
