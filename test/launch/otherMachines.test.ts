@@ -122,7 +122,7 @@ t.test('sample secrets work from the own machine only', options(), async t => {
     t.match(await other.mqadmin(line), { status: 1, text: /published sample password/ }, way)
   }
   const change = `updateAclConfig -n localhost:9876 -c DefaultCluster -a rocketmq2 -s another-secret -m true`
-  t.has(await server.mqadmin(change), { status: 0 })
+  t.match(await server.mqadmin(change), { status: 0, text: /success/ })
   const account = ['LEDGERMQ_ACCESS_KEY=rocketmq2', 'LEDGERMQ_SECRET_KEY=another-secret']
   const update = ['updateTopic', '-n', `${server.address}:9876`, '-c', 'DefaultCluster', '-t', 'T']
   t.has(await other.run('env', ...account, bin('mqadmin'), ...update), { status: 0 })

@@ -1,4 +1,6 @@
+import { pause } from '../../platform/index.ts'
 import {
+  type ClusterMetadataStatus,
   GatewayTopic,
   keepsOrder,
   RequestCode,
@@ -18,6 +20,9 @@ import { type SpreadChange, topicChangeText } from './topicChanges.ts'
 /** Gateways store their sessions on the single broker group that hosts their topic. */
 const GATEWAY_TOPICS = Object.values(GatewayTopic)
 
+const JOIN_ATTEMPTS = 5
+const JOIN_PAUSE_MS = 500
+
 export const spreadTopics = command({
   name: 'spreadTopics',
   description:
@@ -28,6 +33,15 @@ export const spreadTopics = command({
   run: (context, { brokerName }) => spreadTo(context, brokerName),
   text: topicChangeText
 })
+
+/** Gives a new group some time to fetch the cluster's metadata. Each request makes it try again. */
+async function metadataOf(context: CommandContext, name: string): Promise<ClusterMetadataStatus> {
+  for (let attempt = 1; ; attempt++) {
+    const status = await callLeader(context, name, at => context.admin.brokers.syncMetadata(at))
+    if (!status.isJoining || attempt === JOIN_ATTEMPTS) return status
+    await pause(context.platform.clock, JOIN_PAUSE_MS)
+  }
+}
 
 /**
  * Copies the topics of a cluster's other broker groups to this one, without changing existing
@@ -42,7 +56,7 @@ export async function* spreadTo(
   const own = all.find(({ brokerName }) => brokerName === target)
   if (own === undefined)
     throw new CommandError(`no name server knows ${target} (known: ${names.join(', ') || 'none'})`)
-  const metadata = await callLeader(context, target, at => context.admin.brokers.syncMetadata(at))
+  const metadata = await metadataOf(context, target)
   if (metadata.isJoining)
     throw new CommandError(`${target} lacks the metadata of its cluster: mqadmin check shows why`)
   const groups = new Set<string>()

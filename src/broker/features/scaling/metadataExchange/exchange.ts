@@ -154,6 +154,9 @@ export class MetadataExchange implements MetadataPeers, PeerHost {
 
   async sync(): Promise<ClusterMetadataStatus> {
     const { platform, clusterMetadata } = this.broker
+    // A script may ask just after the new group's start, while its first attempt is running.
+    if (clusterMetadata.isJoining && this.#joining !== null)
+      await settlesWithin(platform.clock, SYNC_WAIT_MS, this.#joining.run())
     const { isJoining } = clusterMetadata
     const statusOf = async (peer: Peer) => {
       const brokerName = peer.name

@@ -4,7 +4,10 @@ import t from 'tap'
 import { userCommands } from '../../../../../src/broker/features/access/accounts/auth/index.ts'
 import { QUOTAS } from '../../../../../src/broker/features/access/quotas/definitions.ts'
 import { setBan } from '../../../../../src/broker/features/cluster/clusterMetadata/forbiddenReads.ts'
-import { syncMetadata } from '../../../../../src/broker/features/scaling/metadataExchange/index.ts'
+import {
+  MetadataExchange,
+  syncMetadata
+} from '../../../../../src/broker/features/scaling/metadataExchange/index.ts'
 import { type Broker, handleProbe, recordRestore } from '../../../../../src/broker/index.ts'
 import {
   loadYaml,
@@ -579,5 +582,20 @@ t.test(
     await c.run('check')
     await c.run('deleteAclConfig -c C -a newcomer')
     await c.run('deleteAclConfig -c C -a unknown', 1)
+  })
+)
+
+t.test(
+  'spreadTopics waits for a new group that is still fetching the metadata',
+  withGroups({}, async (t, c) => {
+    const a = await c.start('a')
+    await c.run('updateTopic -c C -t T')
+    const exchange = a.term.get(MetadataExchange)
+    const respond = exchange.respond.bind(exchange)
+    exchange.respond = request => c.pause(2_500).then(() => respond(request))
+    const b = await c.start('b')
+    t.equal(b.clusterMetadata.isJoining, true)
+    await c.run('spreadTopics -b b')
+    t.ok(b.topics.find('T'))
   })
 )
