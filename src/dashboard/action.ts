@@ -1,9 +1,9 @@
 import { z } from 'zod'
 import type { Command } from '../admin/index.ts'
-import { compareText } from '../protocol/index.ts'
+import { compareText, type topicProblem } from '../protocol/index.ts'
 import { type PageQuery, timeOf } from './page.ts'
 import type { ClusterSource } from './source.ts'
-import type { Text, Translate } from './texts/texts.ts'
+import { type Text, type Translate, valueText } from './texts/texts.ts'
 
 /** A command line argument that is neither shown nor written to the audit log. */
 export class Secret {
@@ -50,7 +50,12 @@ export function commandLine<R, V>(
     const { short, takesValue } = command.options[long]!
     const name = short === '' || long in spelledOut ? `--${long}` : `-${short}`
     if (takesValue === false) return value === true ? [name] : []
-    return value === undefined ? [] : [name, typeof value === 'object' ? value : String(value)]
+    if (value === undefined) return []
+    // A separate word that begins with a dash could be taken for an option.
+    if (typeof value === 'string' && /^-./s.test(value)) return [`--${long}=${value}`]
+    if (value instanceof Secret && /^-./s.test(value.value))
+      return [new Secret(`--${long}=${value.value}`)]
+    return [name, typeof value === 'object' ? value : String(value)]
   })
   return { command, words }
 }
@@ -78,6 +83,11 @@ export interface Action<F extends z.ZodObject = z.ZodObject> {
   readonly fields: F
   /** Whether the link to the action has all fields, so that no form is needed. */
   readonly isComplete?: boolean
+  /**
+   * Whether the action changes only the settings that it is given. Its form then omits the fields
+   * of `present` that the viewer has not edited.
+   */
+  readonly isPartial?: boolean
   /** Whether the action destroys something permanently. */
   readonly isDangerous?: boolean
   /**
@@ -123,6 +133,27 @@ const NAME_MAX = 255
 /** Creates a required field for a name or a line of text. */
 export function nameField(title: Text, hint?: Text): z.ZodString {
   return labelled(z.string().trim().min(1).max(NAME_MAX), title, hint)
+}
+
+/** Creates the field for the name of a new topic or group, which `problemOf` checks. */
+export function newNameField(title: Text, problemOf: typeof topicProblem): z.ZodString {
+  const isTooLong: Text = 'The name is too long'
+  const isIllegal: Text = 'Use only letters, digits, _, -, % and |'
+  const name = nameField(title)
+    .refine(text => problemOf(text) !== 'illegalCharacters', isIllegal)
+    .refine(text => problemOf(text) !== 'tooLong', isTooLong)
+  return labelled(name, title)
+}
+
+/** Returns the sentence for a setting that changes at a place. */
+export function differenceText(
+  translate: Translate,
+  place: string,
+  label: string,
+  [before, after]: readonly [unknown, unknown]
+): string {
+  const texts = [valueText(before, translate), valueText(after, translate)]
+  return translate('{0}: {1} {2} → {3}', place, label, ...texts)
 }
 
 export function countField(title: Text, min: number, max: number, hint?: Text): z.ZodInt {

@@ -1,16 +1,19 @@
 import type { Context } from 'hono'
 import { html } from 'hono/html'
 import { z } from 'zod'
-import { measureJson, ProtocolError } from '../protocol/index.ts'
+import { measureJson, ProtocolError, tryParseJson } from '../protocol/index.ts'
 import type { Env, Viewer } from './access/viewers.ts'
 import { type Action, locations, type Scope } from './action.ts'
+import { InputError } from './errors.ts'
 import type { PageQuery, RenderedPage, View } from './page.ts'
 import { CommandFailedError, type Runner } from './runner.ts'
 import type { ClusterSource } from './source.ts'
+import { isEnglish, valueText } from './texts/texts.ts'
 import {
   actionForm,
   commandLines,
   confirmation,
+  editedValuesOf,
   type FormContent,
   type FormValues,
   labelOf,
@@ -21,6 +24,10 @@ import {
 const CONFIRMED = 'confirmed'
 /** Field with the settings from before the change, as the viewer saw them. */
 const BEFORE = 'before'
+/** Field with the settings that the form began with, as JSON. */
+const SHOWN = 'shown'
+/** Field with the token of a confirmation. */
+const TOKEN = 'token'
 
 /** The form, the confirmation and the result of one action, and its JSON endpoint. */
 export class ActionPages {
@@ -52,6 +59,7 @@ export class ActionPages {
       const error = parsed.error.issues.map(issue => `${issue.path.join('.')}: ${issue.message}`)
       return context.json({ error: input === null ? 'Send JSON' : error.join('; ') }, 400)
     }
+    this.#forgetCached()
     if (this.#view.query.of('preview') !== '')
       return context.json(await this.#runner.preview(action, parsed.data, scope))
     const { name } = context.get('viewer')
@@ -66,44 +74,95 @@ export class ActionPages {
     const input = fields.map(name => [name, query.of(name)] as const)
     const sent = new Map(input.filter(([, value]) => value !== ''))
     if (this.#action.isComplete) return this.submit(sent, null)
+    this.#forgetCached()
     const present = await this.#action.present?.(this.#scope.source, query)
-    return this.#form({ ...Object.fromEntries(sent), ...present }, [])
+    const shown = present === undefined ? undefined : JSON.stringify(present)
+    return this.#form({ ...Object.fromEntries(sent), ...present }, [], shown)
   }
 
   /** Handles a submitted form: requests confirmation, or runs the action once it is confirmed. */
   async submit(sent: FormValues, viewer: Viewer | null): Promise<RenderedPage> {
+    const { translate } = this.#view
+    if (viewer === null || !sent.has(CONFIRMED)) return this.#handle(sent, null)
+    const token = sent.get(TOKEN)
+    // A script confirms without having requested a confirmation.
+    if (token === undefined) return this.#handle(sent, viewer)
+    const used = this.#runner.confirmations.use(token, () => this.#handle(sent, viewer))
+    if (used === null) {
+      const notice = translate(
+        'This confirmation has expired, and may have been used. Check before you confirm again.'
+      )
+      return this.#handle(sent, null, notice)
+    }
+    const page = await used.result
+    if (!used.isRepeated) return page
+    const note = translate('This was confirmed before, and has not been done again.')
+    return { ...page, body: html`<p class="notice held">${note}</p>${page.body}` }
+  }
+
+  /** Runs the action if a viewer has confirmed it and nothing has changed since; else asks. */
+  async #handle(sent: FormValues, confirmer: Viewer | null, reason = ''): Promise<RenderedPage> {
     const [action, view] = [this.#action, this.#view]
     const { translate } = view
-    const values = valuesOf(action, sent)
-    const parsed = action.fields.safeParse(values, errorsIn(view))
-    if (!parsed.success) {
-      const problems = parsed.error.issues.map(
-        ({ path, message }) => `${labelOf(action.fields, translate, String(path[0]))}: ${message}`
+    const formWith = (problems: readonly string[]): Promise<RenderedPage> =>
+      this.#form(valuesOf(action, sent), problems, sent.get(SHOWN))
+    const parsed = action.fields.safeParse(this.#inputOf(sent), errorsIn(view))
+    if (!parsed.success)
+      return formWith(
+        parsed.error.issues.map(
+          ({ path, message }) =>
+            `${labelOf(action.fields, translate, String(path[0]))}: ${valueText(message, translate)}`
+        )
       )
-      return this.#form(values, problems)
-    }
+    this.#forgetCached()
     const query: PageQuery = { of: name => sent.get(name) ?? view.query.of(name) }
     let before = await this.#before(query)
-    const hasChanged = sent.has(BEFORE) && sent.get(BEFORE) !== before
+    const hasChanged = sent.has(BEFORE) ? sent.get(BEFORE) !== before : await this.#isStale(sent)
     let notice = hasChanged
       ? translate('Someone else has changed it in the meantime. Review the effect again.')
-      : ''
-    if (viewer !== null && sent.has(CONFIRMED) && !hasChanged)
+      : reason
+    if (confirmer !== null && !hasChanged)
       try {
-        return await this.#run(parsed.data, viewer)
+        return await this.#run(parsed.data, confirmer)
       } catch (error) {
         if (!(error instanceof CommandFailedError)) throw error
         // The viewer may try again, such as after the election of a leader.
         notice = error.message
         before = await this.#before(query)
       }
-    const preview = await this.#runner.preview(action, parsed.data, this.#scope)
-    const fields = [...sent].filter(([name]) => name !== CONFIRMED && name !== BEFORE)
-    const hidden = new Map([...fields, [BEFORE, before]])
-    return {
-      title: translate(action.title),
-      body: html`${notice === '' ? '' : html`<p class="bad" role="alert">${notice}</p>`}${confirmation(action, view, preview, hidden)}`
+    try {
+      const preview = await this.#runner.preview(action, parsed.data, this.#scope)
+      const token = this.#runner.confirmations.issue()
+      const hidden = new Map([...sent, [BEFORE, before], [TOKEN, token]])
+      hidden.delete(CONFIRMED)
+      return {
+        title: translate(action.title),
+        body: html`${notice === '' ? '' : html`<p class="bad" role="alert">${notice}</p>`}${confirmation(action, view, preview, hidden)}`
+      }
+    } catch (error) {
+      if (!(error instanceof InputError) || action.isComplete) throw error
+      return formWith([translate(error.text, ...error.values)])
     }
+  }
+
+  #inputOf(sent: FormValues): Record<string, unknown> {
+    if (!this.#action.isPartial) return valuesOf(this.#action, sent)
+    const shown = tryParseJson(sent.get(SHOWN) ?? 'null')
+    const isObject = typeof shown === 'object' && shown !== null
+    return editedValuesOf(this.#action, sent, isObject ? (shown as Record<string, unknown>) : null)
+  }
+
+  /** Resolves to whether the settings have changed since the form was opened. */
+  async #isStale(sent: FormValues): Promise<boolean> {
+    if (!sent.has(SHOWN)) return false
+    // A form is posted to the address that it was opened with.
+    const present = await this.#action.present?.(this.#scope.source, this.#view.query)
+    return JSON.stringify(present) !== sent.get(SHOWN)
+  }
+
+  /** Cached settings would hide a change that another tool has just made. */
+  #forgetCached(): void {
+    if (this.#action.present !== undefined) this.#scope.source.clearCache()
   }
 
   /** Returns the settings before the change as text, with the name servers that they come from. */
@@ -115,33 +174,42 @@ export class ActionPages {
 
   async #run(input: z.output<Action['fields']>, { name }: Viewer): Promise<RenderedPage> {
     const { translate, to } = this.#view
-    const { commands, summary, resultOf } = await this.#runner.run(
+    const { commands, summary, warnings, resultOf } = await this.#runner.run(
       this.#action,
       input,
       this.#scope,
       name
     )
     const problem = this.#action.problem?.(resultOf) ?? null
-    const shown = (this.#action.summary?.(resultOf) ?? summary).trim()
+    const own = this.#action.summary?.(resultOf)
+    const text = (own ?? summary).trim()
+    const shown = text === '' ? '' : html`<pre>${text}</pre>`
+    // Commands print only English.
+    const isForeign = own === undefined && text !== '' && !isEnglish(translate)
     return {
       title: translate(this.#action.title),
       body: html`<p class="${problem === null ? 'good' : 'bad'}" role="status">${translate(problem ?? 'Done.')} <a href="${to(this.#action.next(input))}">${translate('Continue')}</a></p>
-${shown === '' ? '' : html`<pre>${shown}</pre>`}${commandLines(translate, commands)}`
+${warnings.map(warning => html`<p class="warn">${warning}</p>`)}${isForeign ? html`<details><summary>${translate('Output of the command')}</summary>${shown}</details>` : shown}${commandLines(translate, commands)}`
     }
   }
 
-  async #form(values: FormContent['values'], problems: readonly string[]): Promise<RenderedPage> {
+  async #form(
+    values: FormContent['values'],
+    problems: readonly string[],
+    shown: string | undefined
+  ): Promise<RenderedPage> {
     const [action, view] = [this.#action, this.#view]
+    const hidden = new Map(shown === undefined ? [] : [[SHOWN, shown]])
     const hasChoice = 'place' in action.fields.shape && !action.isComplete
     const choices = hasChoice ? { place: await locations(this.#scope.source) } : {}
     return {
       title: view.translate(action.title),
-      body: actionForm(action, view, { values, choices, problems })
+      body: actionForm(action, view, { values, choices, problems, hidden })
     }
   }
 }
 
 /** Makes validation errors use the viewer's language. */
 function errorsIn({ translate }: View): { error?: z.core.$ZodErrorMap } {
-  return translate('yes') === 'yes' ? {} : { error: z.locales.zhCN().localeError }
+  return isEnglish(translate) ? {} : { error: z.locales.zhCN().localeError }
 }

@@ -7,13 +7,13 @@ import { languageDetector } from 'hono/language'
 import { ITSELF } from '../client/parts.ts'
 import { decodeText, isLoopback, KeyedMutex, type Logger } from '../platform/index.ts'
 import { requireViewer, serveLogin } from './access/login.ts'
-import { apiPathOf, DEAD_LETTER_FILE } from './access/rules.ts'
+import { apiPathOf, BODY_FILE, DEAD_LETTER_FILE, MESSAGES_FILE } from './access/rules.ts'
 import type { Env, Viewers } from './access/viewers.ts'
 import { ActionPages } from './actionPages.ts'
 import type { Assets } from './assets.ts'
-import { exportDeadLetters } from './deadLetters/exportDeadLetters.ts'
 import { BusyError, isDenial, NotFoundError, TextError } from './errors.ts'
 import { failureText } from './failures.ts'
+import { exportBody, exportDeadLetters, exportMessages } from './messages/exportMessages.ts'
 import { openApiOf } from './openApi.ts'
 import type { Data, FileContent } from './page.ts'
 import { ACTIONS, DATA, PAGES } from './pages.ts'
@@ -146,9 +146,15 @@ function servePages(app: Hono<Env>, responder: Responder, viewers: Viewers): voi
       'content-disposition': 'attachment; filename="cluster.json"'
     })
   })
-  app.get(DEAD_LETTER_FILE, context =>
-    sendFile(context, exportDeadLetters(context.get('source'), queryOf(context)))
-  )
+  const files = [
+    [DEAD_LETTER_FILE, exportDeadLetters],
+    [MESSAGES_FILE, exportMessages],
+    [BODY_FILE, exportBody]
+  ] as const
+  for (const [path, create] of files)
+    app.get(path, async context =>
+      sendFile(context, await create(context.get('source'), queryOf(context)))
+    )
 }
 
 function serveActions(app: Hono<Env>, responder: Responder, runner: Runner): void {

@@ -13,6 +13,7 @@ export const auditEntry = z.object({
   user: z.string(),
   action: z.string(),
   effect: z.array(z.string()).readonly().describe('sentences that name the effect'),
+  chinese: z.array(z.string()).readonly().optional().describe('the same in Chinese'),
   commands: z.array(z.string()).readonly().describe('command lines that do the same'),
   outcome: z.string().describe('started, done, or the reason of a failure')
 })

@@ -13,8 +13,8 @@ import {
   type View
 } from './page.ts'
 import type { ClusterSource } from './source.ts'
-import type { Text } from './texts/texts.ts'
-import { pager, search, table, time } from './views/html.ts'
+import { isEnglish, type Text, valueText } from './texts/texts.ts'
+import { noWrap, pager, search, table, time, wrapping } from './views/html.ts'
 
 const auditEvent = z.object({
   time: z.string().describe('ISO 8601'),
@@ -52,10 +52,14 @@ export const AUDIT_PAGES = [
       body: html`${search(view, 'Search by user or command')}
 ${table(view, { rows: part.rows, empty: 'No changes yet.' }, [
   { title: 'Time', of: ({ atMs }) => time(atMs) },
-  { title: 'User', of: ({ user }) => user },
-  { title: 'Change', of: ({ effect }) => effect.join(' ') },
-  { title: 'Outcome', of: ({ outcome }) => outcome },
-  { title: 'Command', of: ({ commands }) => html`<code>${commands.join('\n')}</code>` }
+  { title: 'User', of: ({ user }) => noWrap(user) },
+  {
+    title: 'Change',
+    of: ({ effect, chinese = effect }) =>
+      wrapping((isEnglish(view.translate) ? effect : chinese).join(' '))
+  },
+  { title: 'Outcome', of: ({ outcome }) => noWrap(valueText(outcome, view.translate)) },
+  { title: 'Command', of: ({ commands }) => html`<code class="long">${commands.join('\n')}</code>` }
 ])}${pager(view, part)}`
     })
   })
@@ -88,23 +92,23 @@ ${table(view, { rows: part.rows, empty: 'No events.' }, [
   { title: 'Time', of: event => time(Date.parse(event.time)) },
   {
     title: 'User',
-    of: ({ account, onBehalfOf: user }) => (user ? `${account} (${user})` : account)
+    of: ({ account, onBehalfOf: user }) => noWrap(user ? `${account} (${user})` : account)
   },
   { title: 'Address', of: ({ address }) => address },
   {
     title: 'Command',
     of: ({ action, details = '' }) => html`${action} <code class="long">${details}</code>`
   },
-  { title: 'Resource', of: ({ resource }) => resource },
-  { title: 'Outcome', of: outcomeText },
+  { title: 'Resource', of: ({ resource }) => wrapping(resource) },
+  { title: 'Outcome', of: event => noWrap(outcomeText(event, view)) },
   { title: 'Broker', of: ({ server }) => server }
 ])}${pager(view, part)}`
     })
   })
 }
 
-function outcomeText({ outcome, count, reason }: AuditEvent): string {
-  return `${outcome}${count === undefined ? '' : ` × ${count}`}${reason ? `: ${reason}` : ''}`
+function outcomeText({ outcome, count, reason }: AuditEvent, view: View): string {
+  return `${valueText(outcome, view.translate)}${count === undefined ? '' : ` × ${count}`}${reason ? `: ${reason}` : ''}`
 }
 
 /** Changes are replicated within a group, but each member has its own denials. */

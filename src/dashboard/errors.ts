@@ -20,6 +20,11 @@ export class NotFoundError extends TextError {
   override readonly name = 'NotFoundError'
 }
 
+/** A value that the viewer can correct in the form of an action. */
+export class InputError extends TextError {
+  override readonly name = 'InputError'
+}
+
 /** Too many requests are already waiting: 429. */
 export class BusyError extends TextError {
   override readonly name = 'BusyError'

@@ -10,7 +10,9 @@ import {
   Secret,
   type Word
 } from './action.ts'
-import { translator } from './texts/texts.ts'
+import { Confirmations } from './confirmations.ts'
+import type { RenderedPage } from './page.ts'
+import { type Translate, translator } from './texts/texts.ts'
 
 /** Length at which arguments, such as message bodies, are truncated for display, characters. */
 const ARG_LENGTH_MAX = 1_000
@@ -29,6 +31,8 @@ export const commandResponse = z.object({
 export interface Outcome extends z.output<typeof commandResponse> {
   /** The text of the results, without the Java objects that some commands print at their end. */
   readonly summary: string
+  /** The notes of commands that have succeeded, such as on a setting without its full effect. */
+  readonly warnings: readonly string[]
   readonly resultOf: ResultOf
 }
 
@@ -36,6 +40,7 @@ export interface Outcome extends z.output<typeof commandResponse> {
 interface Transcript {
   output: string
   summary: string
+  readonly warnings: string[]
   readonly firstResults: Map<Command, unknown>
 }
 
@@ -46,12 +51,14 @@ export class CommandFailedError extends Error {
 
 /** Runs actions, and writes them to the audit log. */
 export class Runner {
+  readonly confirmations: Confirmations<RenderedPage>
   readonly #platform: Platform
   readonly #credentials: ToolCredentials
   /** Directory for files of commands. */
   readonly #directory: string
 
   constructor(platform: Platform, credentials: ToolCredentials, directory: string) {
+    this.confirmations = new Confirmations(platform.random)
     this.#directory = directory
     this.#platform = platform
     this.#credentials = credentials
@@ -73,7 +80,7 @@ export class Runner {
     scope: Scope,
     user: string
   ): Promise<Outcome> {
-    const effect = [...(await action.effect(input, { ...scope, translate: translator('en') }))]
+    const { effect, chinese } = await effectInBothLanguages(action, input, scope)
     const lines = (await action.commands?.(input, scope.source)) ?? []
     const commands = lines.map(line => this.#line(scope, line))
     const record = (outcome: string): Promise<void> =>
@@ -82,11 +89,17 @@ export class Runner {
         user,
         action: action.name,
         effect,
+        chinese,
         commands,
         outcome
       })
     await record('started')
-    const transcript: Transcript = { output: '', summary: '', firstResults: new Map() }
+    const transcript: Transcript = {
+      output: '',
+      summary: '',
+      warnings: [],
+      firstResults: new Map()
+    }
     try {
       for (const line of lines) await this.#run(line, scope, user, transcript)
       await action.change?.(input, scope.source)
@@ -97,9 +110,9 @@ export class Runner {
       scope.source.clearCache()
     }
     await record('done')
-    const { output, summary, firstResults } = transcript
+    const { output, summary, warnings, firstResults } = transcript
     const resultOf = <R>(command: Command<R>): R => firstResults.get(command) as R
-    return { commands, output, summary, resultOf }
+    return { commands, output, summary, warnings, resultOf }
   }
 
   async #run(
@@ -131,6 +144,8 @@ export class Runner {
       problems.push(reasonOf(error))
     })
     if (status !== 0) throw new CommandFailedError(problems.join('').trim(), { cause })
+    transcript.warnings.push(...problems.map(text => text.trim()))
+    transcript.output += problems.join('')
   }
 
   /** Returns what the command receives. */
@@ -153,6 +168,23 @@ export class Runner {
       .map(word => quoted(word instanceof FileArg ? this.#pathOf(word) : word))
       .join(' ')
   }
+}
+
+/** Describes an action's effect for the audit log. It is computed once, since it may be costly. */
+async function effectInBothLanguages(
+  action: Action,
+  input: z.output<Action['fields']>,
+  scope: Scope
+): Promise<{ effect: string[]; chinese: string[] }> {
+  const translations = new Map<string | number, string>()
+  const translate: Translate = (text, ...values) => {
+    const english = translator('en')(text, ...values)
+    const parts = values.map(value => translations.get(value) ?? value)
+    translations.set(english, translator('zh')(text, ...parts))
+    return english
+  }
+  const effect = [...(await action.effect(input, { ...scope, translate }))]
+  return { effect, chinese: effect.map(sentence => translations.get(sentence) ?? sentence) }
 }
 
 function nameServers({ source }: Scope): string[] {

@@ -1,17 +1,21 @@
-import type { z } from 'zod'
+import { z } from 'zod'
 import {
   type Action,
   type CommandLine,
+  differenceText,
   isIn,
   type Location,
   locationOptions,
   type Scope
 } from './action.ts'
-import { NotFoundError, TextError } from './errors.ts'
+import { InputError, NotFoundError } from './errors.ts'
 import type { PageQuery } from './page.ts'
 import type { ClusterSource, Located } from './source.ts'
 import type { Text, Translate } from './texts/texts.ts'
 import { labelOf } from './views/form.ts'
+
+/** The settings that a change names. */
+export type Named<S> = { readonly [K in keyof S]?: S[K] | undefined }
 
 /**
  * Describes objects that have settings on each broker group: topics or consumer groups. `S` is the
@@ -20,8 +24,10 @@ import { labelOf } from './views/form.ts'
 export interface Kind<S extends object, Config> {
   /** Field with the name of an object. */
   readonly field: 'topic' | 'group'
-  /** Fields of the form: the name, `place`, and the settings. */
+  /** Fields of the form: the name, `place`, and the settings with the defaults of a new object. */
   readonly fields: z.ZodObject
+  /** The stricter field for the name of a new object. */
+  readonly newName: z.ZodString
   readonly create: { readonly name: string; readonly title: Text }
   readonly change: { readonly name: string; readonly title: Text }
   readonly texts: { readonly known: Text; readonly unknown: Text }
@@ -30,13 +36,17 @@ export interface Kind<S extends object, Config> {
   readonly settingsOf: (located: Located<Config>) => S
   /** Returns a sentence with the effect of a creation. */
   readonly created: (name: string, place: string, settings: S, translate: Translate) => string
+  /** Returns the named settings with those that have to change with them. */
+  readonly withImplied?: (named: Named<S>, before: S) => Named<S>
   /** Returns the side effects of a change. */
-  readonly warnings?: (before: S, after: S, translate: Translate) => readonly string[]
-  /** Returns the `mqadmin` command that creates or changes. */
+  readonly warnings?: (before: Located<Config>, named: Named<S>, translate: Translate) => string[]
+  /** Whether a change must not create the object in the broker groups of a cluster that lack it. */
+  readonly staysInPlace?: boolean
+  /** Returns the `mqadmin` command that sets the named settings. */
   readonly command: (
     at: Location,
     name: string,
-    settings: S,
+    named: Named<S>,
     before: Located<Config> | undefined
   ) => CommandLine
   readonly pathOf: (name: string) => string
@@ -54,28 +64,35 @@ export function settingsActions<S extends object, Config>(
       ({ cluster, broker }) => place === '' || isIn(place, cluster, broker)
     )
   const shared = {
-    fields,
     commands: async (input: Input, source: ClusterSource): Promise<CommandLine[]> => {
       const name = nameIn(input)
-      const [before] = await located(source, name, input.place)
-      const at = await locationOptions(source, input.place)
-      return [kind.command(at, name, input, before)]
+      const present = await located(source, name, input.place)
+      const all = (await source.locations()).filter(at => isIn(input.place, at.cluster, at.broker))
+      if (!kind.staysInPlace || present.length === 0 || present.length === all.length)
+        return [kind.command(await locationOptions(source, input.place), name, input, present[0])]
+      const each = present.map(async before =>
+        kind.command({ brokerAddr: await source.leaderOf(before.broker) }, name, input, before)
+      )
+      return await Promise.all(each)
     },
     next: (input: Input) => kind.pathOf(nameIn(input))
   }
   const create = {
     ...shared,
     ...kind.create,
+    fields: fields.extend({ [field]: kind.newName }),
     effect: async (input: Input, { source, translate }: Scope) => {
       const name = nameIn(input)
       if ((await located(source, name, input.place)).length > 0)
-        throw new TextError(texts.known, [name])
+        throw new InputError(texts.known, [name])
       return [kind.created(name, input.place, input, translate)]
     }
   }
   const change = {
     ...shared,
     ...kind.change,
+    fields: withoutDefaults(fields),
+    isPartial: true,
     present: async (source: ClusterSource, query: PageQuery) => {
       const name = query.of(field)
       const [first] = await located(source, name, query.of('place'))
@@ -92,14 +109,26 @@ export function settingsActions<S extends object, Config>(
   // The fields are parsed before any function is called.
   return [create as unknown as Action, change as unknown as Action]
 
-  function differences(located: Located<Config>, after: S, translate: Translate): string[] {
+  function differences(located: Located<Config>, named: Named<S>, translate: Translate): string[] {
     const before = kind.settingsOf(located)
+    const after = kind.withImplied?.(named, before) ?? named
     const changed = (Object.keys(fields.shape) as (keyof S & string)[])
       .filter(name => name in before && after[name] !== undefined && before[name] !== after[name])
-      .map(
-        name =>
-          `${located.broker}: ${labelOf(fields, translate, name)} ${before[name]} → ${after[name]}`
+      .map(name =>
+        differenceText(translate, located.broker, labelOf(fields, translate, name), [
+          before[name],
+          after[name]
+        ])
       )
-    return [...changed, ...(kind.warnings?.(before, after, translate) ?? [])]
+    return [...changed, ...(kind.warnings?.(located, after, translate) ?? [])]
   }
+}
+
+/** Makes the fields with a default optional, so that a missing one keeps its present value. */
+function withoutDefaults(fields: z.ZodObject): z.ZodObject {
+  const entries = Object.entries(fields.shape).map(([name, field]) => [
+    name,
+    field instanceof z.ZodDefault ? z.optional(field.unwrap()) : field
+  ])
+  return z.object(Object.fromEntries(entries))
 }

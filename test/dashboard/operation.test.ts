@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs'
 import type { Page } from 'playwright-core'
 import t from 'tap'
+import type { Policy, User } from '../../src/dashboard/acl/acl.ts'
 import { startCluster, until } from '../client/cluster.ts'
 import { freePorts } from '../helpers/freePorts.ts'
 import { startProxy } from '../proxy/rpcClient.ts'
@@ -109,6 +110,22 @@ t.test('an administrator manages users, policies and settings', inBrowser(), asy
   await confirm(page, 'Change policy')
   const { policies } = await console.json<{ policies: object[] }>('/acl')
   t.match(policies, [{ subject: 'User:alice', resource: 'Topic:orders', actions: ['Sub'] }])
+
+  const policy = { user: 'alice', place: 'C', resource: 'Topic:orders' }
+  const changed = async (fields: object) => {
+    await console.post('changePolicy', { ...policy, ...fields })
+    const [{ actions, decision, sourceIps }] = (await console.json<{ policies: [Policy] }>('/acl'))
+      .policies
+    return `${decision} ${actions} ${sourceIps}`
+  }
+  t.equal(await changed({ from: '10.0.0.0/8', decision: 'Deny' }), 'Deny Sub 10.0.0.0/8')
+  t.equal(await changed({ permissions: ['Pub'] }), 'Deny Pub 10.0.0.0/8', 'the rest stays')
+  t.equal(await changed({ from: '' }), 'Deny Pub ')
+  const alice = { user: 'alice', place: 'C' }
+  await console.post('changeUser', { ...alice, status: 'disable' })
+  await console.post('changeUser', { ...alice, password: '-another-secret' })
+  const { users } = await console.json<{ users: User[] }>('/acl')
+  t.equal(users.find(({ name }) => name === 'alice')?.status, 'disable', 'a user stays disabled')
 
   await page.goto(`${console.url}/brokers/${encodeURIComponent(address)}?q=maxMessageSize`)
   await link(page, 'Change')

@@ -1,7 +1,7 @@
 // tier: default
 import { strFromU8, unzipSync } from 'fflate'
 import t from 'tap'
-import { sheetFile } from '../../src/dashboard/deadLetters/sheet.ts'
+import { sheetFile } from '../../src/dashboard/messages/sheet.ts'
 
 t.test('a full sheet of an Excel file is followed by another one', async t => {
   async function* rows(): AsyncGenerator<string[]> {

@@ -47,6 +47,11 @@ export function value(
   return { short, takesValue: true, required: false, description, read }
 }
 
+/** Declares an option whose value keeps its outer white space, such as a message's body. */
+export function verbatim(short: string, about: string): Option<string | null> {
+  return { ...value(short, about), read: word => (typeof word === 'string' ? word : null) }
+}
+
 /** Declares a whole number, and appends its default to the description. */
 export function integerOr(short: string, about: string, fallback: number): Option<number> {
   return value(short, `${about} (default ${fallback})`, integer, fallback)

@@ -4,7 +4,7 @@ import { reasonOf } from '../../platform/index.ts'
 import { currentCopy, type LocatedCopy, poppedTopicOf } from '../../protocol/index.ts'
 import { command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
-import { required, value } from '../cli/options.ts'
+import { required, value, verbatim } from '../cli/options.ts'
 import { availableActions, type TrackQuery, trackMessage } from './clusterTrack.ts'
 import { commitResolved } from './resolvedLetters.ts'
 
@@ -75,7 +75,7 @@ export const resendMessage = command({
   name: 'resendMessage',
   description: 'Deliver a dead letter, or a message that waits for a retry, with all retries',
   example: '-t Orders -g billing -i 0A000015126718B4AAC27A3F5E010000',
-  options: { ...OPTIONS, body: value('p', 'corrected body (default: its own)') },
+  options: { ...OPTIONS, body: verbatim('p', 'corrected body (default: its own)') },
   async *run(context, { topic, group, msgId: uniqueKey, body }) {
     const { admin } = context
     const copy = await actionableCopy(admin, { topic, group, uniqueKey }, 'resend')

@@ -3,7 +3,16 @@ import { reasonOf } from '../../platform/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
 import { readLines, readWhole } from '../cli/input.ts'
-import { booleanOr, flag, integer, oneOf, required, type Values, value } from '../cli/options.ts'
+import {
+  booleanOr,
+  flag,
+  integer,
+  oneOf,
+  required,
+  type Values,
+  value,
+  verbatim
+} from '../cli/options.ts'
 import { table } from '../text/format.ts'
 import { sendValue } from '../text/messageText.ts'
 
@@ -16,7 +25,7 @@ const SENT = table('%-32<32s  %-4s  %-20s    %s%n', '#Broker Name|#QID|#Send Res
 const OPTIONS = {
   topic: required('t', 'topic to send to'),
   ...oneOf({
-    body: value('p', 'text of the message, sent as UTF-8'),
+    body: verbatim('p', 'text of the message, sent as UTF-8'),
     file: value('f', 'a message for each line of this file, or of standard input (-)')
   }),
   whole: flag('', 'with -f: the whole file is one message'),

@@ -6,6 +6,7 @@ import {
   action,
   type CommandLine,
   commandLine,
+  differenceText,
   isIn,
   labelled,
   locationField,
@@ -15,14 +16,14 @@ import {
 } from '../action.ts'
 import { NotFoundError, TextError } from '../errors.ts'
 import type { ClusterSource } from '../source.ts'
-import type { Translate } from '../texts/texts.ts'
+import { type Translate, valueText } from '../texts/texts.ts'
 import { type Acl, loadAcl, type Policy, USER_STATES, USER_TYPES, type User } from './acl.ts'
 
 const PASSWORD_MAX = 255
 
 const user = nameField('User')
 const password = z.string().trim().min(1).max(PASSWORD_MAX)
-const type = labelled(z.enum(USER_TYPES), 'Type', 'Super users may do everything').default('Normal')
+const type = labelled(z.enum(USER_TYPES), 'Type', 'Super users may do everything')
 
 const next = (): string => '/acl'
 
@@ -35,7 +36,7 @@ const createUser = action({
     password: labelled(password, 'Password', 'Also the secret key of clients').meta({
       input: 'password'
     }),
-    type
+    type: type.default('Normal')
   }),
   effect: async ({ user, place, type }, { source, translate }) => {
     if ((await usersIn(source, place, user)).length > 0)
@@ -82,9 +83,10 @@ const changeUser = action({
       'Keep the old password, seconds',
       'Both are valid for this time. 0 revokes the old one'
     ).optional(),
-    type,
-    status: labelled(z.enum(USER_STATES), 'State').default('enable')
+    type: type.optional(),
+    status: labelled(z.enum(USER_STATES), 'State').optional()
   }),
+  isPartial: true,
   present: async (source, query) => {
     const [{ type, status }] = await requireUser(source, query.of('place'), query.of('user'))
     return {
@@ -100,24 +102,27 @@ const changeUser = action({
     const changes = [
       ...passwordEffect(password !== undefined, keepOldSeconds, translate),
       ...found
-        .filter(before => before.type !== type)
-        .map(before => `${user}: ${translate('Type')} ${before.type} → ${type}`),
+        .filter(before => type !== undefined && before.type !== type)
+        .map(before => differenceText(translate, user, translate('Type'), [before.type, type])),
       ...found
-        .filter(before => before.status !== status)
-        .map(before => `${user}: ${translate('State')} ${before.status} → ${status}`)
+        .filter(before => status !== undefined && before.status !== status)
+        .map(before => differenceText(translate, user, translate('State'), [before.status, status]))
     ]
     return changes.length === 0 ? [translate('Changes nothing.')] : changes
   },
-  commands: async ({ user, place, password, keepOldSeconds, type, status }, source) => [
-    commandLine(authCommands.updateUser, {
-      ...(await locationOptions(source, place)),
-      username: user,
-      userType: type,
-      userStatus: status,
-      password: password === undefined ? undefined : new Secret(password),
-      keepOldSeconds
-    })
-  ],
+  commands: async ({ user, place, password, keepOldSeconds, type, status }, source) => {
+    if ((password ?? keepOldSeconds ?? type ?? status) === undefined) return []
+    return [
+      commandLine(authCommands.updateUser, {
+        ...(await locationOptions(source, place)),
+        username: user,
+        userType: type,
+        userStatus: status,
+        password: password === undefined ? undefined : new Secret(password),
+        keepOldSeconds
+      })
+    ]
+  },
   next
 })
 
@@ -143,7 +148,7 @@ const deleteUser = action({
 
 const PERMISSIONS = ['All', ...ACTIONS] as const
 const DECISIONS = ['Allow', 'Deny'] as const
-const ADDRESSES = /^[\da-fA-F.:/]+(,[\da-fA-F.:/]+)*$/
+const ADDRESSES = /^([\da-fA-F.:/]+(,[\da-fA-F.:/]+)*)?$/
 
 const resource = labelled(
   z
@@ -166,7 +171,10 @@ const policyFields = z.object({
     'Addresses or networks such as 10.0.0.0/8,10.1.2.3; empty: everywhere'
   ).optional()
 })
-type PolicyFields = z.output<typeof policyFields>
+type PolicyFields = Omit<z.output<typeof policyFields>, 'permissions' | 'decision'> & {
+  readonly permissions: readonly string[]
+  readonly decision: string
+}
 
 const createPolicy = action({
   name: 'createPolicy',
@@ -189,7 +197,11 @@ const createPolicy = action({
 const changePolicy = action({
   name: 'changePolicy',
   title: 'Change policy',
-  fields: policyFields,
+  fields: policyFields.extend({
+    permissions: policyFields.shape.permissions.optional(),
+    decision: policyFields.shape.decision.unwrap().optional()
+  }),
+  isPartial: true,
   present: async (source, query) => {
     const [place, user, resource] = ['place', 'user', 'resource'].map(name => query.of(name))
     const { actions, decision, sourceIps } = await requirePolicy(source, place!, user!, resource!)
@@ -199,14 +211,29 @@ const changePolicy = action({
       from: sourceIps.join(',')
     }
   },
-  effect: async ({ user, place, resource, permissions, decision }, { source, translate }) => {
+  effect: async ({ user, place, resource, ...named }, { source, translate }) => {
     const before = await requirePolicy(source, place, user, resource)
+    const { permissions = before.actions, decision = before.decision, from } = named
+    const [fromBefore, anywhere] = [before.sourceIps.join(','), translate('everywhere')]
     return [
-      translate('Before: {0} {1} on {2}.', before.decision, before.actions.join(', '), resource),
-      translate('{0}: {1} {2} on {3}.', user, translate(decision), permissions.join(', '), resource)
+      beforeText(before, translate),
+      translate(
+        '{0}: {1} {2} on {3}.',
+        user,
+        valueText(decision, translate),
+        permissions.join(', '),
+        resource
+      ),
+      ...(from === undefined || from === fromBefore
+        ? []
+        : [translate('Addresses: {0} → {1}', fromBefore || anywhere, from || anywhere)])
     ]
   },
-  commands: (input, source) => policyCommands(authCommands.updateAcl, input, source),
+  commands: async (input, source) => {
+    const before = await requirePolicy(source, input.place, input.user, input.resource)
+    const { permissions = before.actions, decision = before.decision } = input
+    return await policyCommands(authCommands.updateAcl, { ...input, permissions, decision }, source)
+  },
   next
 })
 
@@ -217,8 +244,7 @@ const deletePolicy = action({
   isComplete: true,
   isDangerous: true,
   effect: async ({ user, place, resource }, { source, translate }) => {
-    const { decision, actions } = await requirePolicy(source, place, user, resource)
-    return [translate('Before: {0} {1} on {2}.', decision, actions.join(', '), resource)]
+    return [beforeText(await requirePolicy(source, place, user, resource), translate)]
   },
   commands: async ({ user, place, resource }, source) => [
     commandLine(authCommands.deleteAcl, {
@@ -238,6 +264,15 @@ export const ACL_ACTIONS: readonly Action[] = [
   changePolicy,
   deletePolicy
 ]
+
+function beforeText({ decision, actions, resource }: Policy, translate: Translate): string {
+  return translate(
+    'Before: {0} {1} on {2}.',
+    valueText(decision, translate),
+    actions.join(', '),
+    resource
+  )
+}
 
 function aclOf(source: ClusterSource): Promise<Acl> {
   return loadAcl(source, { of: () => '' })
@@ -289,7 +324,7 @@ async function policyCommands(
       resources: resource,
       actions: permissions.join(','),
       decision,
-      sourceIp: from || undefined
+      sourceIp: from
     })
   ]
 }

@@ -1,6 +1,6 @@
 import { html } from 'hono/html'
 import { type Html, page, type View } from '../page.ts'
-import { isText } from '../texts/texts.ts'
+import { valueText } from '../texts/texts.ts'
 import { actionLink, search, table } from '../views/html.ts'
 import { type Acl, aclResponse, loadAcl, type Policy, type User } from './acl.ts'
 
@@ -23,8 +23,8 @@ function aclBody({ isOn, users, policies }: Acl, view: View): Html {
 ${search(view, 'Search by user or resource')}
 ${table(view, { title: 'Users', rows: users, empty: 'No users.' }, [
   { title: 'User', of: ({ name }) => name },
-  { title: 'Type', of: ({ type }) => translateIfKnown(type, view) },
-  { title: 'State', of: ({ status }) => translateIfKnown(status, view) },
+  { title: 'Type', of: ({ type }) => valueText(type, view.translate) },
+  { title: 'State', of: ({ status }) => valueText(status, view.translate) },
   { title: 'Brokers', of: locationText },
   { title: 'Actions', of: user => userLinks(user, view) }
 ])}
@@ -32,15 +32,11 @@ ${table(view, { title: 'Policies', rows: policies, empty: 'No policies.' }, [
   { title: 'Subject', of: ({ subject }) => subject },
   { title: 'Resource', of: ({ resource }) => resource },
   { title: 'Permissions', of: ({ actions }) => actions.join(', ') },
-  { title: 'Decision', of: ({ decision }) => translateIfKnown(decision, view) },
+  { title: 'Decision', of: ({ decision }) => valueText(decision, view.translate) },
   { title: 'From', of: ({ sourceIps }) => sourceIps.join(', ') || translate('everywhere') },
   { title: 'Brokers', of: locationText },
   { title: 'Actions', of: policy => policyLinks(policy, view) }
 ])}`
-}
-
-function translateIfKnown(text: string, { translate }: View): string {
-  return isText(text) ? translate(text) : text
 }
 
 function locationText({ cluster, brokers }: User | Policy): string {

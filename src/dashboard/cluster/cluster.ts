@@ -106,8 +106,7 @@ async function groupOf(
     ...queried.map(({ raft, ...member }) => {
       const reported = known?.members.find(({ brokerAddr }) => brokerAddr === member.address)
       const nodeId = member.nodeId ?? reported?.id ?? null
-      // Only the leader knows the progress of the others.
-      const behind = known?.role === 'leader' ? (reported?.lagEntries ?? null) : null
+      const behind = reported === undefined ? null : entriesBehind(reported, known)
       return { ...member, nodeId, behind }
     }),
     ...missing(queried, known)
@@ -126,6 +125,17 @@ async function groupOf(
   }
 }
 
+/**
+ * Only a leader knows the progress of the others, and only of those that have responded in its term.
+ */
+function entriesBehind(
+  member: RaftStatus['members'][number],
+  known: RaftStatus | null
+): number | null {
+  const isKnown = known?.role === 'leader' && (member.connected || member.matchIndex > 0)
+  return isKnown ? member.lagEntries : null
+}
+
 /** Corrects the state of a member that responds, but that the leader cannot count for commits. */
 function withProgress(member: Member, known: RaftStatus | null): Member {
   const reported = known?.members.find(({ id, connected }) => id === member.nodeId && connected)
@@ -142,14 +152,14 @@ function missing(queried: readonly QueriedMember[], known: RaftStatus | null): M
     .filter(({ id }) => !ids.has(id))
     .filter(({ brokerAddr }) => !queried.some(({ address }) => address === brokerAddr))
     .map(
-      ({ id, brokerAddr, role, lagEntries, connected }): Member => ({
-        address: brokerAddr,
+      (member): Member => ({
+        address: member.brokerAddr,
         brokerId: null,
-        nodeId: id,
-        role,
-        behind: known?.role === 'leader' ? lagEntries : null,
+        nodeId: member.id,
+        role: member.role,
+        behind: entriesBehind(member, known),
         stats: null,
-        state: connected ? 'unregistered' : 'unreachable',
+        state: member.connected ? 'unregistered' : 'unreachable',
         problem: '',
         remedy: ''
       })

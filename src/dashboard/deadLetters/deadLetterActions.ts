@@ -8,13 +8,31 @@ import { type Action, action, commandLine, labelled, nameField, type Scope } fro
 import { NotFoundError, TextError } from '../errors.ts'
 import { membersText } from '../groups/groupActions.ts'
 import { messageById, messageName } from '../messages/message.ts'
-import { rowOf } from '../messages/search.ts'
+import { FILTER_FIELDS, rowOf } from '../messages/search.ts'
+import { timeOf } from '../page.ts'
+import type { ClusterSource } from '../source.ts'
 import { UNKNOWN, zonedText } from '../views/html.ts'
 import { countDeadLetters } from './deadLetters.ts'
+import { unresolvedIds } from './unresolved.ts'
 
 const DEAD_LETTERS_MAX = 1_000
 /** Maximum number of dead letters listed in a confirmation; roughly one page. */
 const NAMED_MAX = 100
+
+const searchText = z.string().optional()
+const searchTime = z
+  .string()
+  .refine(text => timeOf(text) !== null, 'needs a time such as 2026-12-31T08:00')
+  .optional()
+
+/** The fields of the list's search. Without `ids`, an action covers only what they select. */
+const SEARCH = {
+  key: searchText,
+  reason: searchText,
+  since: searchTime,
+  until: searchTime,
+  ...Object.fromEntries(Object.keys(FILTER_FIELDS).map(name => [name, searchText]))
+}
 
 const fields = z.object({
   group: nameField('Group'),
@@ -25,18 +43,50 @@ const fields = z.object({
       .max(DEAD_LETTERS_MAX),
     'Messages'
   ).optional(),
-  selected: labelled(z.boolean(), 'Only the selected ones').optional()
+  selected: labelled(z.boolean(), 'Only the selected ones').optional(),
+  ...SEARCH
 })
-type Selection = z.output<typeof fields>
+// The cutoff time excludes dead letters that arrive after the viewer has seen the list.
+const discardFields = fields.extend({ beforeMs: labelled(z.int().min(0), 'until').optional() })
+type Selection = z.output<typeof discardFields>
+
+/** Returns the fields of the search that have a value, and that no selection overrides. */
+function searchOf(selection: Selection): Map<string, string> {
+  const used = Object.entries(selection).filter(([name, text]) => name in SEARCH && text)
+  return new Map(selection.ids === undefined ? (used as [string, string][]) : [])
+}
+
+/** The result of each request's search, which its effect and its commands share. */
+const searches = new WeakMap<Selection, Promise<string[]>>()
+
+/** Resolves to the ids that are selected or found; undefined stands for all dead letters. */
+async function idsOf(selection: Selection, source: ClusterSource): Promise<string[] | undefined> {
+  const { group, ids, beforeMs = '' } = selection
+  const search = searchOf(selection)
+  if (search.size === 0) return ids
+  search.set('before', String(beforeMs))
+  const query = { of: (name: string) => search.get(name) ?? '' }
+  if (!searches.has(selection)) searches.set(selection, unresolvedIds(source, group, query))
+  const found = await searches.get(selection)!
+  if (found.length === 0) throw new NotFoundError('The search finds no unresolved dead letters.')
+  return found
+}
+
+/** Returns the sentence that names the search, if there is one. */
+function searchEffect(selection: Selection, { translate }: Scope): string[] {
+  const terms = Array.from(searchOf(selection), ([name, text]) => `${name}=${text}`)
+  return terms.length === 0
+    ? []
+    : [translate('Only the unresolved ones that the search finds: {0}', terms.join(', '))]
+}
 
 /** Resolves to the number of selected dead letters, or of all. Rejects if there are none. */
-async function countOf(
-  { group, ids, selected }: Selection,
-  { source }: Scope
-): Promise<number | string> {
+async function countOf(selection: Selection, { source }: Scope): Promise<number | string> {
+  const { group, ids, selected } = selection
   if (ids === undefined && selected === true)
     throw new TextError('Select at least one dead letter.')
-  const count = ids?.length ?? (await countDeadLetters(source, group)).waiting
+  const count =
+    (await idsOf(selection, source))?.length ?? (await countDeadLetters(source, group)).waiting
   if (count === 0) throw new NotFoundError('{0} has no unresolved dead letters', [group])
   return count ?? UNKNOWN
 }
@@ -73,6 +123,7 @@ const resendDeadLetters = action({
         group,
         count
       ),
+      ...searchEffect(selection, scope),
       ids === undefined
         ? translate('Those that were already resent or discarded are skipped.')
         : translate('Selected: {0}', all),
@@ -80,17 +131,17 @@ const resendDeadLetters = action({
       await membersText(source, group, translate)
     ]
   },
-  commands: async ({ group, ids }) => [
-    commandLine(resend, { groupName: group, msgId: ids?.join(',') })
-  ],
+  commands: async (selection, source) => {
+    const ids = await idsOf(selection, source)
+    return [commandLine(resend, { groupName: selection.group, msgId: ids?.join(',') })]
+  },
   next
 })
 
 const discardDeadLetters = action({
   name: 'discardDeadLetters',
   title: 'Discard dead letters',
-  // The cutoff time excludes dead letters that arrive after the viewer has seen the list.
-  fields: fields.extend({ beforeMs: labelled(z.int().min(0), 'until').optional() }),
+  fields: discardFields,
   isComplete: true,
   isDangerous: true,
   effect: async (selection, scope) => {
@@ -98,6 +149,7 @@ const discardDeadLetters = action({
     const { group, ids, beforeMs } = selection
     const count = await countOf(selection, scope)
     const texts = [translate('{0} does not receive {1} dead letters again.', group, count)]
+    texts.push(...searchEffect(selection, scope))
     if (ids !== undefined)
       texts.push(translate('Selected: {0}', (await namesOf(selection, scope)).all))
     else if (beforeMs !== undefined)
@@ -107,7 +159,9 @@ const discardDeadLetters = action({
     )
     return texts
   },
-  commands: async ({ group, ids, beforeMs }) => {
+  commands: async (selection, source) => {
+    const { group, beforeMs } = selection
+    const ids = await idsOf(selection, source)
     const end = ids === undefined ? (beforeMs ?? 'now') : undefined
     return [commandLine(discard, { groupName: group, msgId: ids?.join(','), end })]
   },

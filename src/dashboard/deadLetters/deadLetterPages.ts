@@ -1,6 +1,6 @@
 import { html } from 'hono/html'
 import { MESSAGES_FIELDS } from '../messages/messages.ts'
-import { messageColumns, moreFilters, olderLink } from '../messages/messageTable.ts'
+import { messageColumns, moreFilters, olderLink, searchFields } from '../messages/messageTable.ts'
 import { type Html, PAGINATION_FIELDS, page, type View } from '../page.ts'
 import {
   actionLink,
@@ -55,15 +55,21 @@ ${table(view, { rows: part.rows, empty: 'No dead letters.' }, [
       const group = view.query.of('group')
       return {
         title: view.translate('Dead letters of {0}', group),
-        links:
-          letters.waiting === 0 || letters.waiting === null
-            ? html``
-            : html`${actionLink(view, 'resendDeadLetters', 'Resend all', { group })}${actionLink(view, 'discardDeadLetters', 'Discard all', { group, beforeMs: String(Math.round(view.nowMs)) })}`,
+        links: letters.waiting === 0 || letters.waiting === null ? html`` : allLinks(group, view),
         body: deadLettersBody(group, letters, view)
       }
     }
   })
 ]
+
+/** Creates the links to the actions on all dead letters that the search finds. */
+function allLinks(group: string, view: View): Html {
+  const search = searchFields(view.query, Object.keys(FIELDS))
+  const found = { group, ...search, beforeMs: String(Math.round(view.nowMs)) }
+  return Object.keys(search).length === 0
+    ? html`${actionLink(view, 'resendDeadLetters', 'Resend all', { group })}${actionLink(view, 'discardDeadLetters', 'Discard all', found)}`
+    : html`${actionLink(view, 'resendDeadLetters', 'Resend all found', { group, ...search })}${actionLink(view, 'discardDeadLetters', 'Discard all found', found)}`
+}
 
 function pathOf({ to }: View, group: string): string {
   return to(`/dead-letters/${encodeURIComponent(group)}`)
@@ -76,7 +82,7 @@ function deadLettersBody(
 ): Html {
   const { translate, to, query, mayChange } = view
   const names = Object.keys(FIELDS)
-  const selected = names.filter(name => query.of(name) !== '')
+  const selected = Object.keys(searchFields(query, names))
   const exported = to(`/api/dead-letters/${encodeURIComponent(group)}/export`)
   const key = translate('Key or message id')
   const isUpperLimit = counts.waiting !== 0 && rows.some(({ resentMs }) => resentMs > 0)
@@ -121,6 +127,7 @@ ${
   rows.length === 0
     ? ''
     : html`<p class="buttons">${mayResend ? html`<button>${translate('Resend selected')}</button> <button formaction="${to('/actions/discardDeadLetters')}">${translate('Discard selected')}</button> ` : ''}<button formmethod="get" formaction="${exported}">${translate('Export')}</button>
+<button formmethod="get" formaction="${exported}" name="format" value="jsonl">${translate('Export as JSON Lines')}</button>
 <small>${translate('Without a selection, all that were found are exported.')}</small></p>`
 }</form>
 ${olderLink(view, olderMs, names)}`

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { resentMsOf } from '../../admin/index.ts'
+import { nullOnClientError, resentMsOf } from '../../admin/index.ts'
 import { compareText, queueKey } from '../../client/index.ts'
 import { ITSELF } from '../../client/parts.ts'
 import { DLQ_PREFIX, dlqTopic, gapsOf } from '../../protocol/index.ts'
@@ -67,8 +67,12 @@ export async function countDeadLetters(
       letters += gaps.count(minOffset, maxOffset)
       if (leaderless.includes(broker)) waiting = null
       if (waiting === null) continue
-      const resent = (await source.admin.offsets.get(group, queue)) ?? 0
-      afterOffset += Math.max(0, gaps.count(Math.max(minOffset, resent), maxOffset))
+      // The name servers still list a leader for a while after it has lost its quorum.
+      const resent = await source.admin.offsets
+        .get(group, queue)
+        .then(offset => offset ?? 0, nullOnClientError)
+      if (resent === null) waiting = null
+      else afterOffset += Math.max(0, gaps.count(Math.max(minOffset, resent), maxOffset))
     }
     if (waiting === null) continue
     const { deadLetters = 0, discarded = 0 } = (await openAt(source, address, group)) ?? {}
@@ -92,13 +96,13 @@ async function discardCheck(
   const counts = (await source.brokers()).map(broker => openAt(source, broker, group))
   const hasHidden = (await Promise.all(counts)).some(open => (open?.discarded ?? 0) > 0)
   const { leaderless } = await source.unhealthy()
-  const committed = new Map<string, number>()
+  const committed = new Map<string, Promise<number | null>>()
   return async ({ broker: brokerName, queueId, offset }) => {
     if (brokerName === '' || leaderless.includes(brokerName)) return false
     const queue = { topic: dlqTopic(group), brokerName, queueId }
     const key = queueKey(queue)
-    if (!committed.has(key)) committed.set(key, (await admin.offsets.get(group, queue)) ?? 0)
-    if (offset < committed.get(key)!) return true
+    if (!committed.has(key)) committed.set(key, admin.offsets.get(group, queue))
+    if (offset < ((await committed.get(key)) ?? 0)) return true
     if (!hasHidden) return false
     const options = { maxMessages: 1, skipCancelled: true }
     return (await admin.messages.pull(queue, offset, options)).messages[0]?.queueOffset !== offset
@@ -129,6 +133,21 @@ export async function loadDeadLetters(
   query: PageQuery
 ): Promise<DeadLetters> {
   const group = query.of('group')
+  const isFirst = ['key', 'reason', 'before'].every(name => query.of(name) === '')
+  // Each part may wait for a leader that has lost its quorum.
+  const [found, counts, reasons] = await Promise.all([
+    listDeadLetters(source, group, query),
+    countDeadLetters(source, group),
+    isFirst ? loadReasons(source, group).catch(() => null) : null
+  ])
+  return { ...counts, reasons, ...found }
+}
+
+async function listDeadLetters(
+  source: ClusterSource,
+  group: string,
+  query: PageQuery
+): Promise<Pick<DeadLetters, 'rows' | 'olderMs'>> {
   const found = await messagesOf(source, dlqTopic(group), query)
   const rows: DeadLetters['rows'] = []
   let hasMarks = true
@@ -144,12 +163,5 @@ export async function loadDeadLetters(
     const isDiscarded = resentMs === 0 && (await isResolved(row).catch(() => false))
     rows.push({ ...row, resentMs: resentMs ?? 0, isDiscarded })
   }
-  const isFirst = ['key', 'reason', 'before'].every(name => query.of(name) === '')
-  const reasons = isFirst ? await loadReasons(source, group).catch(() => null) : null
-  return {
-    ...(await countDeadLetters(source, group)),
-    reasons,
-    rows,
-    olderMs: found?.olderMs ?? null
-  }
+  return { rows, olderMs: found?.olderMs ?? null }
 }

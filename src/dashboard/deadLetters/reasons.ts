@@ -7,11 +7,11 @@ import { queuesOf, reasonPattern } from '../messages/search.ts'
 import type { Html, View } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 import { numberColumn, reasonCell, table } from '../views/html.ts'
+import { unresolvedIn } from './unresolved.ts'
 
 /** Limits of one count: dead letters, and ms. */
 const READ_MAX = 5_000
 const READ_MS_MAX = 2_000
-const PULL_MAX = 256
 /** Reasons that are listed. */
 const REASONS_MAX = 10
 
@@ -29,7 +29,7 @@ export const reasonsResponse = z.object({
 export type Reasons = z.output<typeof reasonsResponse>
 
 export async function loadReasons(source: ClusterSource, group: string): Promise<Reasons> {
-  const { admin, clock } = source
+  const { clock } = source
   const found = new Map<string, Reasons['rows'][number]>()
   const untilMs = clock.monotonicMs() + READ_MS_MAX
   const { silent, leaderless } = await source.unhealthy()
@@ -39,9 +39,7 @@ export async function loadReasons(source: ClusterSource, group: string): Promise
   let isComplete = queues.length === all.length
   let count = 0
   for (const queue of queues)
-    for (let offset = (await admin.offsets.get(group, queue)) ?? 0; ; ) {
-      const options = { maxMessages: PULL_MAX, skipCancelled: true }
-      const { messages, nextOffset, maxOffset } = await admin.messages.pull(queue, offset, options)
+    for await (const { messages, isLast } of unresolvedIn(source, group, queue)) {
       for (const { properties } of messages) {
         const example = properties.get(DEAD_LETTER_REASON) ?? ''
         const pattern = reasonPattern(example)
@@ -49,9 +47,7 @@ export async function loadReasons(source: ClusterSource, group: string): Promise
         found.set(pattern, { ...row, count: row.count + 1 })
       }
       count += messages.length
-      if (nextOffset <= offset || nextOffset >= maxOffset) break
-      offset = nextOffset
-      if (count < READ_MAX && clock.monotonicMs() < untilMs) continue
+      if (isLast || (count < READ_MAX && clock.monotonicMs() < untilMs)) continue
       isComplete = false
       break
     }

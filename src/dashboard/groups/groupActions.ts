@@ -5,7 +5,7 @@ import {
   type SubscriptionGroupConfig,
   subscribeQueues
 } from '../../client/index.ts'
-import { GroupRetryPolicy, isProtecting, PROTECTED_ATTRIBUTE } from '../../protocol/index.ts'
+import { groupProblem, isProtecting, PROTECTED_ATTRIBUTE } from '../../protocol/index.ts'
 import {
   type Action,
   action,
@@ -16,18 +16,23 @@ import {
   labelled,
   locationField,
   nameField,
+  newNameField,
   type Scope,
   timeField
 } from '../action.ts'
-import { NotFoundError, TextError } from '../errors.ts'
+import { InputError, NotFoundError, TextError } from '../errors.ts'
 import { timeOf } from '../page.ts'
-import { settingsActions } from '../settings.ts'
+import { type Named, settingsActions } from '../settings.ts'
 import type { ClusterSource } from '../source.ts'
 import type { Text, Translate } from '../texts/texts.ts'
 import { routeOf } from '../topics/topics.ts'
+import { zonedText } from '../views/html.ts'
 import { connections } from './groups.ts'
 
-const RETRIES_MAX = 1_000
+/** The brokers' value for retries without end. */
+const RETRIES_MAX = 2 ** 31 - 1
+/** How far the clock of a viewer or script may be ahead, ms. */
+const CLOCK_AHEAD_MS = 60_000
 const RETRY_QUEUES_MAX = 1_000
 
 const group = nameField('Group')
@@ -58,6 +63,7 @@ type Settings = Omit<z.output<typeof groupFields>, 'group' | 'place'>
 const [createGroup, changeGroup] = settingsActions<Settings, SubscriptionGroupConfig>({
   field: 'group',
   fields: groupFields,
+  newName: newNameField('Group', groupProblem),
   create: { name: 'createGroup', title: 'Create group' },
   change: { name: 'changeGroup', title: 'Change group' },
   texts: { known: 'The consumer group {0} exists already', unknown: 'No consumer group {0}' },
@@ -84,11 +90,11 @@ function settingsOf(config: SubscriptionGroupConfig): Settings {
 function updateCommand(
   at: Location,
   groupName: string,
-  settings: Settings,
-  kept: SubscriptionGroupConfig | undefined
+  settings: Named<Settings>,
+  before?: SubscriptionGroupConfig
 ): CommandLine {
-  const wasProtected = isProtecting(kept?.attributes.get(PROTECTED_ATTRIBUTE))
-  // A script that does not know the field must not end a protection.
+  const wasProtected = isProtecting(before?.attributes.get(PROTECTED_ATTRIBUTE))
+  // A group that was never protected needs no attribute.
   const { isProtected = wasProtected } = settings
   return commandLine(groupCommands.updateSubGroup, {
     ...at,
@@ -98,13 +104,7 @@ function updateCommand(
     consumeMessageOrderly: settings.inOrder,
     retryMaxTimes: settings.retries,
     retryQueueNums: settings.retryQueues,
-    attributes: isProtected === wasProtected ? undefined : `+${PROTECTED_ATTRIBUTE}=${isProtected}`,
-    // The command resets any setting that is not passed.
-    consumeFromMinEnable: kept?.consumeFromMinEnable,
-    brokerId: kept?.brokerId,
-    whichBrokerWhenConsumeSlowly: kept?.whichBrokerWhenConsumeSlowly,
-    notifyConsumerIdsChanged: kept?.notifyConsumerIdsChangedEnable,
-    groupRetryPolicy: kept && GroupRetryPolicy.encode(kept.groupRetryPolicy).toString()
+    attributes: isProtected === wasProtected ? undefined : `+${PROTECTED_ATTRIBUTE}=${isProtected}`
   })
 }
 
@@ -116,7 +116,7 @@ function consumptionSwitch(name: string, title: Text, mayConsume: boolean): Acti
     fields: z.object({ group }),
     isComplete: true,
     effect: async ({ group }, { source, translate }) => {
-      const clusters = [...(await configsByCluster(source, group)).keys()].join(', ')
+      const clusters = [...(await clustersOf(source, group))].join(', ')
       const { silent, leaderless } = await source.unhealthy()
       return [
         mayConsume
@@ -132,30 +132,23 @@ function consumptionSwitch(name: string, title: Text, mayConsume: boolean): Acti
       ]
     },
     commands: async ({ group }, source) =>
-      Array.from(await configsByCluster(source, group), ([clusterName, config]) =>
-        updateCommand({ clusterName }, group, { ...settingsOf(config), mayConsume }, config)
+      Array.from(await clustersOf(source, group), clusterName =>
+        updateCommand({ clusterName }, group, { mayConsume })
       ),
     summary: () => '',
     next: groupPath
   })
 }
 
-/**
- * Reads a group's settings from a leader of each cluster: cached ones could undo a recent change.
- * Rejects with TextError if no leader has the group.
- */
-async function configsByCluster(
-  source: ClusterSource,
-  group: string
-): Promise<Map<string, SubscriptionGroupConfig>> {
-  const configs = new Map<string, SubscriptionGroupConfig>()
+/** Resolves to the clusters with a leader that has the group. Rejects with TextError if none has. */
+async function clustersOf(source: ClusterSource, group: string): Promise<Set<string>> {
+  const clusters = new Set<string>()
   const { silent, leaderless } = await source.unhealthy()
   for (const { cluster, broker, address } of await source.locations()) {
-    if (configs.has(cluster) || leaderless.includes(broker)) continue
-    const config = (await source.admin.topics.groups(address)).get(group)
-    if (config !== undefined) configs.set(cluster, config)
+    if (clusters.has(cluster) || leaderless.includes(broker)) continue
+    if ((await source.admin.topics.findGroup(address, group)) !== null) clusters.add(cluster)
   }
-  if (configs.size > 0) return configs
+  if (clusters.size > 0) return clusters
   const [down] = [...silent, ...leaderless]
   if (down !== undefined) throw new TextError('{0} has no leader', [down])
   throw new NotFoundError('No consumer group {0}', [group])
@@ -199,7 +192,19 @@ const resetOffset = action({
     topic,
     time: timeField('The group continues with the first message stored at this time or later')
   }),
-  effect: ({ group, topic, time }, scope) => offsetChangeEffect(scope, group, topic, timeOf(time)),
+  effect: async ({ group, topic, time }, scope) => {
+    const [timeMs, nowMs] = [timeOf(time)!, scope.source.clock.wallMs()]
+    // A time from another zone would skip the whole backlog.
+    if (timeMs > nowMs + CLOCK_AHEAD_MS)
+      throw new InputError(
+        '{0} is in the future: it is now {1}. To skip all messages, use "Skip backlog".',
+        [zonedText(timeMs), zonedText(nowMs)]
+      )
+    return [
+      ...(await offsetChangeEffect(scope, group, topic, timeMs)),
+      scope.translate('The group continues at {0}.', zonedText(timeMs))
+    ]
+  },
   commands: async ({ group, topic, time }) => [
     commandLine(offsetCommands.resetOffsetByTime, { group, topic, timestamp: timeOf(time)! })
   ],

@@ -24,6 +24,11 @@ export function shownBody(body: Buffer, requested = ''): { form: BodyForm; text:
   return { form: 'hex', text: dumped(part) }
 }
 
+/** Returns whether `shownBody` leaves out the end of a body. */
+export function isCut(body: Buffer): boolean {
+  return body.length > SHOWN_BYTES_MAX
+}
+
 /** Returns the beginning of a body as it is if it is UTF-8, else as hexadecimal bytes. */
 export function preview(body: Buffer, charactersMax = PREVIEW_CHARACTERS): string {
   const part = body.subarray(0, 4 * charactersMax)

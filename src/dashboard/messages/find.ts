@@ -8,6 +8,7 @@ import { type Html, type PageQuery, page, type View } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 import { messagePath, time, topicLink } from '../views/html.ts'
 import { groupStateRow, groupStatesOf } from './groupStates.ts'
+import { hasKey, rarestWord, wordsOf } from './keySearch.ts'
 import { messageOrNull } from './message.ts'
 import { messageRow, rowOf } from './search.ts'
 import { groupStateText } from './stateViews.ts'
@@ -57,14 +58,20 @@ async function loadFound(source: ClusterSource, query: PageQuery): Promise<Found
   const key = query.of('q').trim().slice(0, KEY_MAX)
   const nowMs = source.clock.wallMs()
   if (key === '') return { rows: [], hasMore: false, next: '', failures: [], nowMs }
-  const { messages, hasMore, next, failures } = await search(source, key, query.of('after'))
+  const searchFor = (word: string) => search(source, word, query.of('after'))
+  const whole = await searchFor(key)
+  // Only a deduplication key keeps its spaces. Any other one is stored as several keys.
+  const isSplit = whole.messages.length === 0 && wordsOf(key).length > 1
+  const { messages, hasMore, next, failures } = isSplit
+    ? (await rarestWord(key, searchFor, found => found.messages.length)).result
+    : whole
   const ids = messages.length > 0 ? messages.slice(0, ROWS_MAX).map(({ id }) => id) : [key]
   const reader = source.schemas.reader()
   const rows: Found['rows'] = []
   // Sequentially, because bodies may be large.
   for (const id of ids) {
     const message = await messageOrNull(source, id)
-    if (message === null) continue
+    if (message === null || (isSplit && !hasKey(message, key))) continue
     const { topic, groups, brokerName } = await groupStatesOf(source, message)
     rows.push({ ...rowOf(message, reader), broker: brokerName, topic, groups })
   }
@@ -128,6 +135,6 @@ ${
     ? html`<ul class="fates">${cards}</ul>`
     : html`<p class="empty">${key === '' ? '' : translate('No messages found.')} ${translate('Enter a complete key or deduplication key that the producer set on the message, or its id.')} <a href="${to('/messages')}">${translate('Search the bodies of a topic')}</a></p>`
 }
-${hasMore ? html`<p class="pager">${translate('There may be older ones.')}</p>` : ''}
+${hasMore ? html`<p class="pager">${translate('There may be older ones.')} ${[...new Set(rows.map(({ topic }) => topic))].map(topic => html`<a href="${to('/messages', { topic, key })}">${translate('All in {0}', topic)}</a> `)}</p>` : ''}
 ${next === '' ? '' : html`<p class="pager"><a href="${to('/find', { q: key, after: next })}">${translate('Search the remaining topics')}</a></p>`}`
 }

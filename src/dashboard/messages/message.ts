@@ -12,14 +12,19 @@ import { NotFoundError } from '../errors.ts'
 import type { PageQuery } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 import { traceRow, tracesOf } from '../traces/traces.ts'
-import { BODY_FORMS, shownBody } from './bodies.ts'
+import { BODY_FORMS, isCut, shownBody } from './bodies.ts'
 import { eventRow } from './events.ts'
 import { type GroupState, groupStateRow, groupStatesOf, sentRow } from './groupStates.ts'
 
 /** Maximum number of corrected bodies on a page. */
 const CORRECTIONS_MAX = 10
 
-const correctionRow = z.object({ group: z.string(), id: z.string(), text: z.string() })
+const correctionRow = z.object({
+  group: z.string(),
+  id: z.string(),
+  text: z.string(),
+  isCut: z.boolean()
+})
 
 export const messageResponse = z.object({
   id: z.string(),
@@ -31,6 +36,7 @@ export const messageResponse = z.object({
   bytes: z.int(),
   form: z.enum(BODY_FORMS).describe('form of `text`'),
   text: z.string().describe('the first 64 KiB of the body'),
+  isCut: z.boolean().describe('whether the body is longer; /messages/{id}/body has all of it'),
   undecoded: z
     .string()
     .describe("reason why the topic's schema does not fit; empty if it does, or there is none"),
@@ -71,6 +77,7 @@ export async function loadMessage(source: ClusterSource, query: PageQuery): Prom
     properties: [...message.properties],
     bytes: message.body.length,
     ...shownBody(isRaw ? message.body : bytes, form),
+    isCut: isCut(isRaw ? message.body : bytes),
     undecoded: problem,
     bornMs: message.bornTimestamp,
     bornHost: message.bornHost,
@@ -94,7 +101,8 @@ async function correctionsOf(
   // Sequentially, because bodies may be large.
   for (const { name: group, copyId: id } of corrected) {
     const { body } = await messageById(source, id)
-    if (!body.equals(shown.body)) corrections.push({ group, id, text: shownBody(body, '').text })
+    if (!body.equals(shown.body))
+      corrections.push({ group, id, text: shownBody(body, '').text, isCut: isCut(body) })
   }
   return corrections
 }

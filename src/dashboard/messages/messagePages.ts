@@ -4,7 +4,7 @@ import { table } from '../views/html.ts'
 import { BODY_FORMS } from './bodies.ts'
 import { loadMessage, messageResponse } from './message.ts'
 import { loadMessages, MESSAGES_FIELDS, type Messages, messagesResponse } from './messages.ts'
-import { messageColumns, moreFilters, olderLink } from './messageTable.ts'
+import { messageColumns, moreFilters, olderLink, searchFields } from './messageTable.ts'
 import { showMessage } from './messageView.ts'
 
 export const MESSAGE_PAGES = [
@@ -54,5 +54,14 @@ function messagesBody({ isTopicKnown, rows, olderMs, topics }: Messages, view: V
 ${moreFilters(view)}
 </form>
 ${!hasQuery ? '' : isTopicKnown ? table(view, { rows, empty: 'No messages found.' }, messageColumns(view)) : html`<p class="empty">${translate('No topic {0}', topic)}</p>`}
-${olderLink(view, olderMs, Object.keys(MESSAGES_FIELDS))}`
+${olderLink(view, olderMs, Object.keys(MESSAGES_FIELDS))}
+${topic.trim() !== '' && (rows.length > 0 || olderMs !== null) ? exportLinks(view) : ''}`
+}
+
+function exportLinks({ translate, query, to }: View): Html {
+  const { topic = '', ...fields } = searchFields(query, Object.keys(MESSAGES_FIELDS))
+  const path = `/api/topics/${encodeURIComponent(topic.trim())}/export`
+  return html`<p class="buttons"><a class="button" href="${to(path, fields)}">${translate('Export')}</a>
+<a class="button" href="${to(path, { ...fields, format: 'jsonl' })}">${translate('Export as JSON Lines')}</a>
+<small>${translate('An export has all that the search finds. Excel cuts long bodies, and JSON Lines does not.')}</small></p>`
 }

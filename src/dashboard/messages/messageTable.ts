@@ -1,5 +1,5 @@
 import { html } from 'hono/html'
-import type { Html, View } from '../page.ts'
+import type { Html, PageQuery, View } from '../page.ts'
 import { type Column, noWrap, numberColumn, time, zoneText } from '../views/html.ts'
 import { FILTER_FIELDS, type MessageRow } from './search.ts'
 
@@ -44,7 +44,13 @@ function timeInputs({ translate, query, nowMs }: View): Html {
     ['since', translate('Stored since')],
     ['until', translate('until')]
   ] as const
-  return html`${inputs.map(([name, label]) => html`<label>${label} <input type="datetime-local" name="${name}" value="${query.of(name)}"></label> `)}<small>${zoneText(nowMs)}</small>`
+  return html`${inputs.map(([name, label]) => html`<label>${label} <input type="datetime-local" step="1" name="${name}" value="${query.of(name)}"></label> `)}<small>${zoneText(nowMs)}</small>`
+}
+
+/** Returns those of the named fields that have a value, without the position of the page. */
+export function searchFields(query: PageQuery, names: readonly string[]): Record<string, string> {
+  const used = names.filter(name => name !== 'before' && query.of(name) !== '')
+  return Object.fromEntries(used.map(name => [name, query.of(name)]))
 }
 
 /** Creates a link to messages that are older than those of this page; empty if there are none. */
@@ -54,8 +60,6 @@ export function olderLink(
   names: readonly string[]
 ): Html | string {
   if (olderMs === null) return ''
-  const fields = new URLSearchParams()
-  for (const name of names) if (query.of(name) !== '') fields.set(name, query.of(name))
-  fields.set('before', String(olderMs))
-  return html`<p class="pager">${translate('Searched back to')} ${time(olderMs)} <a href="?${String(fields)}">${translate('Older')}</a></p>`
+  const fields = new URLSearchParams({ ...searchFields(query, names), before: String(olderMs) })
+  return html`<p class="pager">${translate('These are not all: older messages were not searched yet.')} ${translate('Searched back to')} ${time(olderMs)} <a href="?${String(fields)}">${translate('Older')}</a></p>`
 }

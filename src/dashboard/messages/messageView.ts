@@ -47,7 +47,7 @@ export function showMessage(message: Message, view: View): RenderedPage {
     body: html`${origin(message, view)}
 ${states(message, view)}
 ${steps(message, view)}
-${message.corrections.map(({ group, text }) => html`<h2>${translate('Corrected body, for {0}', group)}</h2><pre>${text}</pre>`)}
+${message.corrections.map(({ group, text, ...copy }) => html`<h2>${translate('Corrected body, for {0}', group)}</h2>${cutNote(copy, view)}<pre>${text}</pre>`)}
 ${body(message, view)}
 <h2>${translate('Trace')}</h2>
 ${traceTimeline(events, traces, view)}
@@ -100,17 +100,23 @@ function steps({ sent, moreSent }: Message, view: View): Html | string {
   )}${moreSent > 0 ? html`<small>${translate('and {0} more', moreSent)}</small>` : ''}`
 }
 
-function body(
-  { form: shown, bytes, undecoded, text, corrections }: Message,
-  { translate }: View
-): Html {
+function cutNote({ id, isCut }: Pick<Message, 'id' | 'isCut'>, view: View): Html | string {
+  const { translate, to } = view
+  return isCut
+    ? html`<p class="warn">${translate('Only the beginning is shown.')} <a href="${to(`/api${messagePath(id)}/body`)}">${translate('Download the whole body')}</a></p>`
+    : ''
+}
+
+function body(message: Message, view: View): Html {
+  const { form: shown, bytes, undecoded, text, corrections } = message
+  const { translate } = view
   const forms = BODY_FORMS.map(
     form =>
       html`<a href="?as=${form}"${form === shown ? html` aria-current="true"` : ''}>${translate(form)}</a>`
   )
   return html`<section><div class="title"><h2>${translate(corrections.length > 0 ? 'Body before the correction, {0} bytes' : 'Body, {0} bytes', bytes)}</h2><span class="choices">${forms}</span></div>
 ${undecoded === '' ? '' : html`<p class="warn">${translate('The body does not match the schema of the topic: {0}', undecoded)}</p>`}
-<pre>${text}</pre></section>`
+${cutNote(message, view)}<pre>${text}</pre></section>`
 }
 
 function properties(message: Message, { translate }: View): Html {

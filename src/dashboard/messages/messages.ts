@@ -1,19 +1,27 @@
 import { z } from 'zod'
-import { nullOn } from '../../admin/index.ts'
-import type { ReceivedMessage } from '../../client/index.ts'
-import { ResponseCode } from '../../protocol/index.ts'
 import type { PageQuery } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 import { userTopics } from '../topics/topics.ts'
-import { messageOrNull } from './message.ts'
-import { FILTER_FIELDS, messageRow, rowOf, searchBackwards, TIME_FIELDS } from './search.ts'
+import { scanByKey } from './keySearch.ts'
+import {
+  FILTER_FIELDS,
+  type Found,
+  filterOf,
+  firstPage,
+  messageRow,
+  rowOf,
+  type Scan,
+  scanBackwards,
+  spanOf,
+  TIME_FIELDS
+} from './search.ts'
 
 /** Topics to choose from. */
 const TOPICS_MAX = 1_000
 
 export const MESSAGES_FIELDS = {
   topic: 'name of the topic',
-  key: 'a key, or one of the two ids of a message; the other fields then have no effect',
+  key: 'a key, or one of the two ids of a message',
   ...TIME_FIELDS,
   ...FILTER_FIELDS
 }
@@ -29,10 +37,7 @@ export const messagesResponse = z.object({
 })
 export type Messages = z.output<typeof messagesResponse>
 
-/**
- * Returns messages of a topic: those with the field `key`, else the newest ones that the other
- * fields select. A broker's id needs no topic.
- */
+/** Returns the newest messages of a topic that the fields select. A broker's id needs no topic. */
 export async function loadMessages(source: ClusterSource, query: PageQuery): Promise<Messages> {
   const topic = query.of('topic').trim()
   const found = await messagesOf(source, topic, query)
@@ -47,40 +52,25 @@ export async function messagesOf(
   topic: string,
   query: PageQuery
 ): Promise<Pick<Messages, 'rows' | 'olderMs'> | null> {
-  const key = query.of('key').trim()
-  if (key !== '') {
-    const found = await findByKeyOrId(source, topic, key)
-    const reader = source.schemas.reader()
-    const rows = found?.map(message => rowOf(message, reader))
-    return rows === undefined ? null : { rows, olderMs: null }
-  }
-  const found = topic === '' ? null : await searchBackwards(source, topic, query, rowOf)
+  if (topic === '' && query.of('key').trim() === '') return null
+  const reader = source.schemas.reader()
+  const parts = scanMessages(source, topic, query, { take: rowOf, reader })
+  const found = await firstPage(source, parts, reader)
   return found === null ? null : { rows: [...found.values], olderMs: found.olderMs }
 }
 
 /**
- * Finds messages by a key or one of their ids, the newest first. The broker's id needs no topic.
- * Returns null if there is no such topic.
+ * Yields all messages that the fields select in chunks, newest first, or null if there is no such
+ * topic.
  */
-export async function findByKeyOrId(
+export function scanMessages<T>(
   source: ClusterSource,
   topic: string,
-  key: string
-): Promise<ReceivedMessage[] | null> {
-  const found = topic === '' ? [] : await queryByKey(source, topic, key)
-  if (found === null || found.length > 0) return found
-  const message = await messageOrNull(source, key)
-  return message !== null && (topic === '' || message.queue.topic === topic) ? [message] : []
-}
-
-async function queryByKey(
-  { admin }: ClusterSource,
-  topic: string,
-  key: string
-): Promise<ReceivedMessage[] | null> {
-  const both = [admin.messages.byUniqueKey(topic, key), admin.messages.byKey({ topic, key })]
-  const lists = await Promise.all(both).catch(nullOn(ResponseCode.TOPIC_NOT_EXIST))
-  if (lists === null) return null
-  const found = new Map(lists.flat().map(message => [message.offsetMessageId, message]))
-  return [...found.values()].sort((a, b) => b.storeTimestamp - a.storeTimestamp)
+  query: PageQuery,
+  reading: Pick<Scan<T>, 'take' | 'reader'>
+): AsyncGenerator<Found<T> | null> {
+  const key = query.of('key').trim()
+  const matches = filterOf(query, reading.reader) ?? (() => true)
+  const scan = { ...reading, matches, span: spanOf(query) }
+  return key === '' ? scanBackwards(source, topic, scan) : scanByKey(source, topic, key, scan)
 }

@@ -183,7 +183,7 @@ const correctMessage = messageAction({
   name: 'correctMessage',
   title: 'Correct and resend',
   fields: fields.extend({
-    body: labelled(z.string().trim().min(1), 'Body').meta({ input: 'textarea' })
+    body: labelled(z.string().min(1), 'Body').meta({ input: 'textarea' })
   }),
   present: async (source, { of }) => ({
     body: await bodyOf(source, { id: of('id'), group: of('group') })

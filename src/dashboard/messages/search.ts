@@ -149,26 +149,20 @@ export interface Found<T> {
   readonly olderMs: number | null
 }
 
-/**
- * Searches a topic backwards in time for the messages that a request's fields select. `take`
- * reduces each to the value to keep, so that bodies do not fill the memory. Returns null if there
- * is no such topic.
- */
-export async function searchBackwards<T>(
-  source: ClusterSource,
-  topic: string,
-  query: PageQuery,
-  take: TakeValue<T>
+/** Returns one page of the chunks of a scan, or null if there is no such topic. */
+export async function firstPage<T>(
+  { clock }: ClusterSource,
+  parts: AsyncIterable<Found<T> | null>,
+  reader: BodyReader
 ): Promise<Found<T> | null> {
-  const reader = source.schemas.reader()
-  const untilMs = source.clock.monotonicMs() + PAGE.ms
+  const untilMs = clock.monotonicMs() + PAGE.ms
   const values: T[] = []
   let olderMs: number | null = null
-  for await (const part of scanBackwards(source, topic, query, { take, reader })) {
+  for await (const part of parts) {
     if (part === null) return null
     values.push(...part.values)
     olderMs = part.olderMs
-    const isLate = reader.isExhausted || source.clock.monotonicMs() >= untilMs
+    const isLate = reader.isExhausted || clock.monotonicMs() >= untilMs
     if (values.length >= PAGE.count || isLate) break
   }
   return { values, olderMs }
@@ -177,23 +171,46 @@ export async function searchBackwards<T>(
 /** Returns what is kept of a message. */
 export type TakeValue<T> = (message: ReceivedMessage, reader: BodyReader) => T
 
+/** A range of store times, ms since 1970. Null means no limit. */
+export interface Span {
+  readonly sinceMs: number | null
+  readonly beforeMs: number | null
+}
+
+/** Returns the range that the `TIME_FIELDS` of a request select. */
+export function spanOf({ of }: PageQuery): Span {
+  const ends = [timeOf(of('before')), timeOf(of('until'))].filter(ms => ms !== null)
+  return { sinceMs: timeOf(of('since')), beforeMs: ends.length === 0 ? null : Math.min(...ends) }
+}
+
+/** Returns a test of whether a message was stored in a range. */
+export function isIn({ sinceMs, beforeMs }: Span): (message: ReceivedMessage) => boolean {
+  return ({ storeTimestamp: ms }) => ms >= (sinceMs ?? 0) && (beforeMs === null || ms < beforeMs)
+}
+
+/** A search in a topic. */
+export interface Scan<T> {
+  readonly span: Span
+  readonly matches: (message: ReceivedMessage) => boolean
+  /** Reduces a message to the value to keep, so that bodies do not fill the memory. */
+  readonly take: TakeValue<T>
+  readonly reader: BodyReader
+}
+
 /**
- * Like `searchBackwards`, but limited only by `reader`. Yields the messages in chunks as they are
- * found, or null if there is no such topic.
+ * Searches a topic backwards in time. Yields the messages in chunks as they are found, or null if
+ * there is no such topic.
  */
 export async function* scanBackwards<T>(
   source: ClusterSource,
   topic: string,
-  query: PageQuery,
-  { take, reader }: { readonly take: TakeValue<T>; readonly reader: BodyReader }
+  { span, matches, take, reader }: Scan<T>
 ): AsyncGenerator<Found<T> | null> {
-  const matches = filterOf(query, reader)
   const inspect: Take<T> = async message => {
     await reader.yieldIfDue()
-    return matches === null || matches(message) ? { value: take(message, reader) } : null
+    return matches(message) ? { value: take(message, reader) } : null
   }
-  const sinceMs = timeOf(query.of('since'))
-  let beforeMs = timeOf(query.of('before')) ?? timeOf(query.of('until'))
+  let { beforeMs } = span
   const queues = await queuesOf(source, topic)
   if (queues === null) yield null
   else
@@ -201,7 +218,7 @@ export async function* scanBackwards<T>(
       const { found, olderMs }: Step<T> = await newest(
         source,
         queues,
-        { sinceMs, beforeMs },
+        { ...span, beforeMs },
         inspect
       )
       yield { values: found.flatMap(({ kept }) => (kept === null ? [] : [kept.value])), olderMs }
@@ -216,11 +233,6 @@ export async function queuesOf(
 ): Promise<MessageQueue[] | null> {
   const route = await routeOrNull(source, topic)
   return route && subscribeQueues(route)
-}
-
-interface Span {
-  readonly sinceMs: number | null
-  readonly beforeMs: number | null
 }
 
 /** A message that was read. */
@@ -274,10 +286,9 @@ async function lastOf<T>(
   { sinceMs, beforeMs }: Span,
   take: Take<T>
 ): Promise<{ messages: readonly Read<T>[]; knownFromMs: number }> {
-  const { messages: reader } = source.admin
   const [min, end, gaps] = await Promise.all([
-    sinceMs === null ? edges.min(queue) : reader.offsetByTime(queue, sinceMs),
-    beforeMs === null ? edges.max(queue) : reader.offsetByTime(queue, beforeMs),
+    sinceMs === null ? edges.min(queue) : edges.atTime(queue, sinceMs),
+    beforeMs === null ? edges.max(queue) : edges.atTime(queue, beforeMs),
     edges.gaps(queue)
   ])
   for (let window = WINDOW; ; window *= 4) {

@@ -1,7 +1,15 @@
 import { z } from 'zod'
 import { parseLimit, quotaCommands } from '../../admin/index.ts'
 import type { QuotaKind, QuotaLimits } from '../../client/index.ts'
-import { action, commandLine, isIn, labelled, locationField, locationOptions } from '../action.ts'
+import {
+  action,
+  commandLine,
+  differenceText,
+  isIn,
+  labelled,
+  locationField,
+  locationOptions
+} from '../action.ts'
 import { NotFoundError } from '../errors.ts'
 import type { ClusterSource } from '../source.ts'
 import { KINDS, QUOTA_TITLES } from './quotas.ts'
@@ -66,6 +74,7 @@ export const changeQuotas = action({
       ReturnType<typeof limitField>
     >)
   }),
+  isPartial: true,
   present: async (source, query) => {
     if (query.of('place') === '') return {}
     const [own = {}] = await ownLimits(source, query.of('place'), query.of('user'))
@@ -77,7 +86,9 @@ export const changeQuotas = action({
     const changes = KINDS.flatMap(kind =>
       [...new Set(all.map(own => textOf(own, kind)))]
         .filter(before => (input[kind] ?? before) !== before)
-        .map(before => `${name}: ${translate(QUOTA_TITLES[kind])} ${before} → ${input[kind]}`)
+        .map(before =>
+          differenceText(translate, name, translate(QUOTA_TITLES[kind]), [before, input[kind]])
+        )
     )
     return changes.length === 0 ? [translate('Changes nothing.')] : changes
   },

@@ -1,3 +1,4 @@
+import { CHINESE_CHANGES } from './chineseChanges.ts'
 import { CHINESE_FAILURES } from './chineseFailures.ts'
 import { CHINESE_JOBS } from './chineseJobs.ts'
 import { CHINESE_KEYS } from './chineseKeys.ts'
@@ -280,7 +281,6 @@ export const CHINESE = {
     '将在 {2} 的每个 Broker 上创建主题 {0}，各 {1} 个队列。',
   'Deletes the topic {0} with {1} messages. This cannot be undone.':
     '将删除主题 {0} 及其 {1} 条消息，删除后无法恢复。',
-  'Messages in the queues from {0} on can no longer be read.': '从队列 {0} 起的消息将无法再读取。',
   'No consumer group reads it.': '没有消费组订阅该主题。',
   'Consumer groups that read it: {0} ({1}).': '有 {0} 个消费组订阅该主题（{1}）。',
 
@@ -481,6 +481,7 @@ export const CHINESE = {
   'Without a selection, all that were found are exported.': '未选择时，导出所有查询到的消息。',
   '{0} receives {1} dead letters again, with a fresh retry count. Other groups do not.':
     '将向消费组 {0} 重新投递 {1} 条死信消息，并重新计算重试次数；其他消费组不受影响。',
+  ...CHINESE_CHANGES,
   ...CHINESE_FAILURES,
   ...CHINESE_JOBS,
   ...CHINESE_KEYS,

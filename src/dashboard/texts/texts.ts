@@ -19,6 +19,16 @@ export function translator(language: Language): Translate {
     })
 }
 
+export function isEnglish(translate: Translate): boolean {
+  return translate('yes') === 'yes'
+}
+
+/** Translates a value, such as a setting or a state, if the console has a text for it. */
+export function valueText(value: unknown, translate: Translate): string {
+  const text = typeof value === 'boolean' ? (value ? 'yes' : 'no') : String(value)
+  return isText(text) ? translate(text) : text
+}
+
 /** Whether the console has this text; labels of schemas are plain strings. */
 export function isText(text: string): text is Text {
   return Object.hasOwn(CHINESE, text)

@@ -7,12 +7,13 @@ import {
 import { compareText } from '../../client/index.ts'
 import {
   gapsOf,
+  keepsOrder,
   MESSAGE_TYPE_NAMES,
   RESERVE_TIME,
   type TopicConfig,
   TopicPerm,
-  TopicSysFlag,
-  TYPE_ATTRIBUTE
+  TYPE_ATTRIBUTE,
+  topicProblem
 } from '../../protocol/index.ts'
 import {
   type Action,
@@ -22,9 +23,10 @@ import {
   labelled,
   locationField,
   nameField,
+  newNameField,
   type Scope
 } from '../action.ts'
-import { settingsActions } from '../settings.ts'
+import { type Named, settingsActions } from '../settings.ts'
 import { routeOf, topicPath } from './topics.ts'
 
 const QUEUES_MAX = 4_096
@@ -47,7 +49,7 @@ const topicFields = z.object({
   topic,
   place: locationField,
   writeQueues: countField('Write queues', 0, QUEUES_MAX).default(8),
-  readQueues: countField('Read queues', 0, QUEUES_MAX).default(8),
+  readQueues: countField('Read queues', 0, QUEUES_MAX, 'At least the write queues').default(8),
   access: labelled(z.enum(ACCESSES), 'Access').default('read and write'),
   type: labelled(z.enum(TYPES), 'Message type').default('NORMAL'),
   ordered: labelled(
@@ -58,9 +60,17 @@ const topicFields = z.object({
 })
 type Settings = Omit<z.output<typeof topicFields>, 'topic' | 'place'>
 
+/** Consumers must be able to read every queue that producers write. */
+function withReadQueues(named: Named<Settings>, before: Named<Settings> = {}): Named<Settings> {
+  const { readQueues = before.readQueues ?? 0, writeQueues = before.writeQueues ?? 0 } = named
+  return readQueues < writeQueues ? { ...named, readQueues: writeQueues } : named
+}
+
 const [createTopic, changeTopic] = settingsActions<Settings, TopicConfig>({
   field: 'topic',
   fields: topicFields,
+  newName: newNameField('Topic', topicProblem),
+  staysInPlace: true,
   create: { name: 'createTopic', title: 'Create topic' },
   change: { name: 'changeTopic', title: 'Change topic' },
   texts: { known: 'The topic {0} exists already', unknown: 'No topic {0}' },
@@ -79,23 +89,39 @@ const [createTopic, changeTopic] = settingsActions<Settings, TopicConfig>({
       writeQueues,
       place
     ),
-  warnings: (before, { readQueues }, translate) =>
-    readQueues < before.readQueues
-      ? [translate('Messages in the queues from {0} on can no longer be read.', readQueues)]
-      : [],
-  command: (at, topic, { readQueues, writeQueues, access, type, ordered }, before) => {
-    // The command resets any setting that is not passed.
-    const flags = before?.config.topicSysFlag ?? 0
+  withImplied: withReadQueues,
+  warnings: (
+    { config },
+    { readQueues = config.readQueueNums, writeQueues = config.writeQueueNums },
+    translate
+  ) => {
+    const warnings: string[] = []
+    if (readQueues < config.readQueueNums)
+      warnings.push(
+        translate(
+          'The queues from {0} on stay readable until their messages are consumed.',
+          readQueues
+        )
+      )
+    const isOrdered = keepsOrder({ ...config, attributes: Object.fromEntries(config.attributes) })
+    if (isOrdered && writeQueues !== config.writeQueueNums)
+      warnings.push(
+        translate('Keys move to other queues, so let ordered consumers catch up first.')
+      )
+    return warnings
+  },
+  command: (at, topic, named, before) => {
+    const { readQueues, writeQueues, access, type, ordered } =
+      before === undefined ? withReadQueues(named) : named
+    const inherit = (before?.config.perm ?? 0) & TopicPerm.inherit
     return commandLine(topicCommands.updateTopic, {
       ...at,
       topic,
       readQueueNums: readQueues,
       writeQueueNums: writeQueues,
-      perm: ACCESS[access],
-      attributes: `+${TYPE_ATTRIBUTE}=${type}`,
-      order: ordered || undefined,
-      unit: (flags & TopicSysFlag.unit) !== 0 || undefined,
-      hasUnitSub: (flags & TopicSysFlag.unitSub) !== 0 || undefined
+      perm: access && ACCESS[access] | inherit,
+      attributes: type && `+${TYPE_ATTRIBUTE}=${type}`,
+      order: before === undefined ? ordered || undefined : ordered
     })
   },
   pathOf: topic => topicPath({ topic })
@@ -175,7 +201,7 @@ const sendMessage = action({
     topic,
     tag: labelled(z.string().trim().max(255), 'Tag').optional(),
     key: labelled(z.string().trim().max(255), 'Key').optional(),
-    body: labelled(z.string().trim().min(1).max(BODY_MAX), 'Body').meta({ input: 'textarea' }),
+    body: labelled(z.string().min(1).max(BODY_MAX), 'Body').meta({ input: 'textarea' }),
     trace: labelled(z.boolean(), 'Trace the message').default(false)
   }),
   effect: async ({ topic, body }, { source, translate }) => {

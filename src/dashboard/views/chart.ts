@@ -1,6 +1,7 @@
 import { html } from 'hono/html'
-import type { Html, View } from '../page.ts'
+import { type Html, timeOf, type View } from '../page.ts'
 import type { Text } from '../texts/texts.ts'
+import { zoneMinutes, zoneText } from './html.ts'
 
 /**
  * Creates a chart of series, given as titles and names (see `seriesOf`). It shows the time that the
@@ -8,7 +9,7 @@ import type { Text } from '../texts/texts.ts'
  * script once, however many charts name it.
  */
 export function chart(
-  { translate, query, to }: View,
+  { translate, query, to, nowMs }: View,
   title: Text,
   series: readonly (readonly [title: string, name: string])[]
 ): Html {
@@ -18,7 +19,9 @@ export function chart(
     day: query.of('day')
   }
   const titles = JSON.stringify(series.map(([title]) => title))
+  // Forms take their times in the console's zone, so charts show that one instead of the browser's.
+  const shownMs = timeOf(`${fields.day}T12:00`) ?? nowMs
   return html`<figure class="card"><figcaption>${translate(title)}</figcaption>
-<div class="chart" data-from="${to('/api/history', fields)}" data-titles="${titles}" data-time="${translate('Time')}" data-empty="${translate('Nothing was measured yet.')}"></div>
+<div class="chart" data-from="${to('/api/history', fields)}" data-titles="${titles}" data-time="${translate('Time')}" data-zone="${zoneText(shownMs)}" data-zone-minutes="${zoneMinutes(shownMs)}" data-empty="${translate('Nothing was measured yet.')}"></div>
 <script type="module" src="${to('/charts.js')}"></script></figure>`
 }

@@ -49,7 +49,31 @@ export function valuesOf(action: Action, sent: FormValues): Record<string, unkno
   return values
 }
 
+/**
+ * Like `valuesOf`, without the settings that the viewer has not edited. `shown` has the values with
+ * which the form began; it is null for a script, which names its settings by sending them.
+ */
+export function editedValuesOf(
+  action: Action,
+  sent: FormValues,
+  shown: Readonly<Record<string, unknown>> | null
+): Record<string, unknown> {
+  const values = valuesOf(action, sent)
+  for (const [name, { type }, isRequired] of propertiesOf(action.fields)) {
+    if (isRequired) continue
+    if (shown === null && !sent.has(name)) delete values[name]
+    if (shown === null || !Object.hasOwn(shown, name)) continue
+    // An emptied field is an edit, if the action has a meaning for it.
+    if (type === 'array') values[name] ??= []
+    else if (z.safeParse(action.fields.shape[name], '').success) values[name] ??= ''
+    if (String(values[name]) === String(shown[name])) delete values[name]
+  }
+  return values
+}
+
 export interface FormContent {
+  /** Fields that the form returns unchanged. */
+  readonly hidden: FormValues
   readonly values: Readonly<Record<string, unknown>>
   readonly choices: Readonly<Record<string, readonly string[]>>
   /** Reasons why the values were rejected. */
@@ -60,7 +84,7 @@ export interface FormContent {
 export function actionForm(
   action: Action,
   view: View,
-  { values, choices, problems }: FormContent
+  { values, choices, problems, hidden }: FormContent
 ): Html {
   const { translate, query } = view
   const hasFile = propertiesOf(action.fields).some(([, { input }]) => input === 'file')
@@ -75,8 +99,14 @@ ${input(name, property, { value, options: property.enum ?? choices[name], isRequ
 ${isText(hint) ? html`<small>${translate(hint)}</small>` : ''}${property.input === 'datetime-local' ? html`<small>${translate('Time zone: {0}', zoneText(view.nowMs))}</small>` : ''}</p>`
   })
   return html`${problems.map(problem => html`<p class="bad" role="alert">${problem}</p>`)}
-<form method="post" class="fields"${hasFile ? html` enctype="multipart/form-data"` : ''}>${fields}
+<form method="post" class="fields"${hasFile ? html` enctype="multipart/form-data"` : ''}>${fields}${hiddenInputs(hidden)}
 <p><button>${translate('Continue')}</button></p></form>`
+}
+
+function hiddenInputs(hidden: FormValues): Html[] {
+  return [...hidden].map(
+    ([name, value]) => html`<input type="hidden" name="${name}" value="${value}">`
+  )
 }
 
 function label(translate: Translate, name: string, { title = name }: Property): string {
@@ -106,13 +136,15 @@ function input(
     return html`<input type="checkbox" id="${id}" name="${name}" value="true"${value === 'true' ? html` checked` : ''}>`
   if (field.options !== undefined)
     return html`<select id="${id}" name="${name}"${required}>${field.options.map(option => html`<option value="${option}"${option === value ? html` selected` : ''}>${isText(option) ? translate(option) : option}</option>`)}</select>`
+  // Browsers drop the first line break of a text area, which must not be one of the value.
   if (kind === 'textarea')
-    return html`<textarea id="${id}" name="${name}" rows="8"${required}>${value}</textarea>`
+    return html`<textarea id="${id}" name="${name}" rows="8"${required}>\n${value}</textarea>`
   if (type === 'integer')
     return html`<input type="number" id="${id}" name="${name}" value="${value}" min="${minimum}" max="${maximum}"${required}>`
   if (kind === 'file')
     return html`<input type="file" id="${id}" name="${name}" multiple${required}>`
-  return html`<input type="${kind ?? 'text'}" id="${id}" name="${name}" value="${value}"${required} autocomplete="off">`
+  const step = kind === 'datetime-local' ? html` step="1"` : ''
+  return html`<input type="${kind ?? 'text'}" id="${id}" name="${name}" value="${value}"${step}${required} autocomplete="off">`
 }
 
 /**
@@ -125,7 +157,7 @@ export function confirmation(
   hidden: FormValues
 ): Html {
   return html`<div class="card">${effect.map(sentence => html`<p>${sentence}</p>`)}
-<form method="post">${[...hidden].map(([name, value]) => html`<input type="hidden" name="${name}" value="${value}">`)}
+<form method="post">${hiddenInputs(hidden)}
 <p><button name="confirmed" value="yes" class="${action.isDangerous ? 'danger' : 'main'}">${translate(action.title)}</button></p></form></div>
 ${commandLines(translate, commands)}`
 }

@@ -12,9 +12,14 @@ export function number(value: number | null | undefined): string {
   return value == null ? UNKNOWN : numbers.format(value)
 }
 
+/** Returns the minutes by which this server's time zone is ahead of UTC at a time. */
+export function zoneMinutes(wallMs: number): number {
+  return -new Date(wallMs).getTimezoneOffset()
+}
+
 /** Returns this server's time zone at a time, such as `UTC+8` or `UTC-3:30`. */
 export function zoneText(wallMs: number): string {
-  const minutes = -new Date(wallMs).getTimezoneOffset()
+  const minutes = zoneMinutes(wallMs)
   if (minutes === 0) return 'UTC'
   const [hours, rest] = [Math.floor(Math.abs(minutes) / 60), Math.abs(minutes) % 60]
   return `UTC${minutes < 0 ? '-' : '+'}${hours}${rest === 0 ? '' : `:${rest}`}`

@@ -86,10 +86,11 @@ function link(id: string, kind: string, target: string): string {
 
 const ENTITIES: Readonly<Record<string, string>> = { '&': '&amp;', '<': '&lt;', '>': '&gt;' }
 
-/** Escapes a text, and replaces characters that XML cannot hold. */
+const CUT_MARK = '… [cut]'
+
+/** Escapes a text, replaces characters that XML cannot hold, and marks a text that is cut. */
 function escaped(text: string): string {
-  return text
-    .slice(0, CELL_MAX)
+  return (text.length > CELL_MAX ? text.slice(0, CELL_MAX - CUT_MARK.length) + CUT_MARK : text)
     .replace(/[^\t\n\r -\ud7ff\ue000-\ufffd\u{10000}-\u{10ffff}]/gu, '\ufffd')
     .replace(/[&<>]/g, character => ENTITIES[character]!)
 }
