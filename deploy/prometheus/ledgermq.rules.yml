@@ -74,6 +74,14 @@ groups:
         annotations:
           summary: 'Member {{ $labels.member }} of {{ $labels.node_id }} does not respond to its leader, or lags too far to commit'
 
+      - alert: LedgerMQServerDown
+        expr: min by (namespace, cluster, server) (ledgermq_server_up) == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.server }} is missing, stopped or denied'
+          action: 'mqadmin check says which, and what to do. mqadmin retireServer ends the alert for a proxy, gateway or console that is gone for good.'
+
       - alert: LedgerMQMemberLag
         expr: ledgermq_raft_member_lag_bytes > 256 * 1024 * 1024
         for: 10m

@@ -27,6 +27,21 @@ tests:
       - { eval_time: 90m, alertname: LedgerMQSendsFail, exp_alerts: [] }
       - { eval_time: 90m, alertname: LedgerMQSlowDisk, exp_alerts: [] }
 
+  - name: a proxy dies, and two groups report it
+    interval: 15s
+    input_series:
+      - { series: 'ledgermq_server_up{cluster="C", node_id="a", server="proxy@10.0.0.11:8081"}', values: '1x4 0x20' }
+      - { series: 'ledgermq_server_up{cluster="C", node_id="b", server="proxy@10.0.0.11:8081"}', values: '1x4 0x20' }
+      - { series: 'ledgermq_server_up{cluster="C", node_id="a", server="proxy@10.0.0.12:8081"}', values: '1x24' }
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: LedgerMQServerDown
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: C, server: 'proxy@10.0.0.11:8081' }
+            exp_annotations:
+              summary: 'proxy@10.0.0.11:8081 is missing, stopped or denied'
+              action: 'mqadmin check says which, and what to do. mqadmin retireServer ends the alert for a proxy, gateway or console that is gone for good.'
+
   - name: a member dies, then the majority
     interval: 15s
     input_series:

@@ -28,6 +28,7 @@ export {
   hasNoSpareVoter,
   memberState
 } from './cluster/raftCommands.ts'
+export { isAboutServers, retireServer, serversOf } from './cluster/serverCommands.ts'
 export { figureOf, trafficOf } from './cluster/traffic.ts'
 export { totalsOf } from './drain/pending.ts'
 export * as groupCommands from './groups/groupCommands.ts'

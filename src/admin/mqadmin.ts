@@ -47,6 +47,7 @@ import * as nameServers from './cluster/nameServerCommands.ts'
 import { raftStatus } from './cluster/raftCommands.ts'
 import { report } from './cluster/reportCommand.ts'
 import * as roundTrips from './cluster/roundTripCommands.ts'
+import * as servers from './cluster/serverCommands.ts'
 import { siteFailback, siteTakeOver } from './cluster/siteCommands.ts'
 import * as statistics from './cluster/statisticsCommands.ts'
 import { explainCode } from './codes/explainCommand.ts'
@@ -89,6 +90,8 @@ const SECTIONS: Sections = {
     check,
     cluster.clusterList,
     raftStatus,
+    servers.listServers,
+    servers.retireServer,
     brokers.brokerStatus,
     statistics.statsAll,
     explainCode,

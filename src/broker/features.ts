@@ -26,6 +26,7 @@ import { namespaces } from './features/access/namespaces/index.ts'
 import { type Quotas, quotas } from './features/access/quotas/index.ts'
 import type { SharesMetadata } from './features/cluster/clusterMetadata/index.ts'
 import { divertedSends } from './features/cluster/forwarding/divertedSends.ts'
+import { expectedServers } from './features/cluster/servers/index.ts'
 import { SlaveAckWaiter } from './features/cluster/slaves/index.ts'
 import { assignmentHandlers, requestModeKind } from './features/consuming/assignment/index.ts'
 import { addedTopics, keptBacklogs, RejectedSends } from './features/consuming/backlogs/index.ts'
@@ -162,6 +163,7 @@ export function createFeatures(broker: Whole, fail: (reason: string) => void): F
     topicPlacements(broker, (term, topic, address) =>
       removeTopic(term, topic, { address }, broker)
     ),
+    expectedServers(broker),
     broker.sites,
     broker.migrating,
     // produce

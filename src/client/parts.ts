@@ -21,6 +21,7 @@ export { countsOf } from './admin/jobStates.ts'
 export { groupsIn } from './admin/membership.ts'
 export { resendAt } from './admin/resend.ts'
 export { serveOneCluster, strictnessAt } from './admin/servedCluster.ts'
+export { reportsOfProcess, ServerReports } from './admin/serverReports.ts'
 export * from './admin/trackedStates.ts'
 export { readBody } from './cluster/bodies.ts'
 export {

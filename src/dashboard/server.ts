@@ -1,4 +1,5 @@
 import { type AuditFiles, AuditTrail } from '../access/index.ts'
+import { ServerReports } from '../client/parts.ts'
 import {
   isLoopback,
   type Listener,
@@ -13,7 +14,7 @@ import { Viewers, type ViewersOptions } from './access/viewers.ts'
 import { appOf } from './app.ts'
 import { loadAssets } from './assets.ts'
 import { Audit } from './audit.ts'
-import { KnownSources, type SourcesOptions } from './nameServers/sources.ts'
+import { KnownSources, nameOf, type SourcesOptions } from './nameServers/sources.ts'
 import { TlsSwitch } from './nameServers/tlsSwitch.ts'
 import { Runner } from './runner.ts'
 import { Schemas } from './schemas/schemas.ts'
@@ -34,6 +35,8 @@ export interface DashboardOptions
    * and the console serves only its own machine.
    */
   readonly hasLogin?: boolean | undefined
+  /** Whether the brokers learn of this console, and raise a condition when it is missing. */
+  readonly isExpected?: boolean
   /** Prefix of all paths, such as `/mq`. Default none. */
   readonly basePath?: string | undefined
   /**
@@ -129,10 +132,14 @@ export async function openDashboard(options: DashboardOptions): Promise<Listener
         return app.fetch(request, { address })
       }
     })
+    const reports = (options.isExpected ? options.nameServers : []).map(entry => {
+      const source = sources.find(nameOf(entry))!
+      return new ServerReports(() => source.admin.requester, 'console', server.port)
+    })
     return {
       port: server.port,
       close: async () => {
-        await server.close()
+        await Promise.all([server.close(), ...reports.map(each => each.stop())])
         await close()
       }
     }

@@ -2,7 +2,9 @@ import {
   ClientInstance,
   GatewayHome,
   ITSELF,
+  reportsOfProcess,
   resolveOptions,
+  type ServerReports,
   serveOneCluster
 } from '../client/parts.ts'
 import {
@@ -14,15 +16,13 @@ import {
   type Network,
   type Platform,
   ProtectedMode,
-  type Socket,
-  type Timer
+  type Socket
 } from '../platform/index.ts'
 import { encodeHost } from '../protocol/index.ts'
 import { AccessCheck } from './access.ts'
 import { Admission } from './admission.ts'
 import { Inputs } from './memory/inputs.ts'
 import { Outputs } from './memory/outputs.ts'
-import { reportMemory } from './memory/reports.ts'
 import { SharedBytes } from './memory/sharedBytes.ts'
 import { GatewayNotices } from './notices.ts'
 import { GatewayPops } from './pops.ts'
@@ -63,7 +63,7 @@ export class Engine {
   readonly #settings: GatewaySettings
   readonly #topic: string
   #storages: GatewayStorages | null = null
-  #reporting: Timer | null = null
+  #reports: ServerReports | null = null
 
   /**
    * `topic` is the protocol's own topic. Its broker group stores the state that the gateways share.
@@ -145,9 +145,9 @@ export class Engine {
     return network.listen({ host, port, tls: true }, accept)
   }
 
-  /** Reports the memory to the brokers until `close`. */
+  /** Reports to the brokers until `close`. */
   reportAs(kind: 'mqtt' | 'jms', port: number): void {
-    this.#reporting = reportMemory(this.backend, kind, port)
+    this.#reports = reportsOfProcess(this.backend.actingFor(ITSELF), kind, port)
   }
 
   /** Returns notices that are stored in the protocol's topic, with these encoded properties. */
@@ -173,8 +173,7 @@ export class Engine {
 
   /** Resolves when the brokers know the outcome of all popped messages. Close the feeds first. */
   async close(): Promise<void> {
-    this.#reporting?.cancel()
-    await this.pops.settled()
+    await Promise.all([this.#reports?.stop(), this.pops.settled()])
     this.#storages?.close()
     this.check?.close()
     await this.backend.close()

@@ -108,6 +108,7 @@ await main(async () => {
       port,
       directory,
       hasLogin: loginRequired,
+      isExpected: true,
       userHeader: given('rocketmq.config.userHeader'),
       addressHeader: given('rocketmq.config.addressHeader'),
       proxies: proxies === undefined ? [] : parseNameServers(proxies),

@@ -1,5 +1,12 @@
-import { AnyBroker, ClientInstance, resolveOptions, serveOneCluster } from '../client/parts.ts'
-import { AccessCheck, Admission, type GatewayOptions, reportMemory } from '../gateway/index.ts'
+import {
+  AnyBroker,
+  ClientInstance,
+  reportsOfProcess,
+  resolveOptions,
+  type ServerReports,
+  serveOneCluster
+} from '../client/parts.ts'
+import { AccessCheck, Admission, type GatewayOptions } from '../gateway/index.ts'
 import {
   type Exposure,
   listenHostOf,
@@ -67,9 +74,8 @@ export class ProxyServer {
   readonly #connectionsMax: number
   /** null without access control. */
   readonly #admission: Admission | null
-  readonly #brokers: AnyBroker
   #expiring: Timer | null = null
-  #reporting: Timer | null = null
+  #reports: ServerReports | null = null
 
   constructor(options: ProxyServerOptions) {
     const { nameServers, logger, settings } = options
@@ -85,7 +91,6 @@ export class ProxyServer {
     const backend = new ClientInstance(resolved, { producerGroups: [], consumer: null })
     this.#client = backend
     const brokers = new AnyBroker(backend)
-    this.#brokers = brokers
     const metadata = new Metadata(backend, brokers, settings)
     this.#check = new AccessCheck(backend, credentials !== undefined, enforcementFieldsOf(settings))
     const hasAccessControl =
@@ -206,7 +211,7 @@ export class ProxyServer {
       streamsMax: Math.min(STREAMS_MAX, settings.grpcMaxConcurrentCallsPerConnection),
       idleMs: settings.grpcClientIdleTimeMills
     })
-    this.#reporting = reportMemory(this.#client, 'proxy', this.port, this.#brokers)
+    this.#reports = reportsOfProcess(this.#client, 'proxy', this.port)
     if (admission !== null)
       this.#expiring = platform.clock.every(EXPIRY_CHECK_MS, () => admission.expire(ANONYMOUS_MS))
     await this.#remoting.start().catch((error: unknown) => {
@@ -226,12 +231,12 @@ export class ProxyServer {
    */
   async stop(): Promise<void> {
     this.#expiring?.cancel()
-    this.#reporting?.cancel()
+    const announced = this.#reports?.stop()
     this.#receiving.close()
     this.#health.stop()
     const stopped = this.#server.stop(this.#options.settings.grpcShutdownTimeSeconds * 1000)
     await this.#clients.close()
-    await Promise.all([stopped, this.#remoting.stop()])
+    await Promise.all([stopped, announced, this.#remoting.stop()])
     this.#sending.close()
     this.#check.close()
     await this.#client.close()

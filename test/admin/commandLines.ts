@@ -62,7 +62,7 @@ export async function commandLines(t: Test) {
     cleanExpiredCQ; cleanExpiredCQ -n ${nameServers}; cleanUnusedTopic; deleteExpiredCommitLog
     deleteExpiredCommitLog -b ${address}; exportMetadata; exportConfigs; exportMetrics; report
     updateTopicList; updateSubGroupList; spreadTopics -b b; updateStaticTopic; remappingStaticTopic
-    haStatus; getBrokerEpoch; raftStatus; upgradeFeatureLevel; check; raftCertificates
+    haStatus; getBrokerEpoch; raftStatus; listServers; upgradeFeatureLevel; check; raftCertificates
     createUser; updateUser; getUser; listUser; createAcl; updateAcl; getAcl; listAcl; copyAcl; copyUser
     updateQuota; listQuota; deleteQuota; deleteAcl; deleteUser
     renewMemberKey; confirmRevocations; secretsStatus; auditTrail

@@ -5,11 +5,7 @@ import { memoryUsages, nearlyFullMemory } from '../../src/broker/admin/condition
 import { memoryMetrics } from '../../src/broker/admin/metrics/limits.ts'
 import type { MetricFamilies } from '../../src/broker/core/families.ts'
 import { MemoryReports } from '../../src/broker/core/stats/index.ts'
-import { ClientError } from '../../src/client/index.ts'
-import type { AnyBroker, Backend } from '../../src/client/parts.ts'
-import { reportMemory } from '../../src/gateway/memory/reports.ts'
-import { collectUnderPressure, createRealPlatform, silentLogger } from '../../src/platform/index.ts'
-import { ResponseCode } from '../../src/protocol/index.ts'
+import { collectUnderPressure } from '../../src/platform/index.ts'
 import { startGateway as startJms } from '../amqp/amqpClient.ts'
 import { startCluster, until } from '../client/cluster.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
@@ -79,28 +75,4 @@ t.test('the report of a server that has stopped expires', async t => {
     reports.all.map(({ server }) => server),
     ['running']
   )
-})
-
-t.test('a server without the permission to report does not flood the audit trail', async t => {
-  collectUnderPressure(2 ** 40, undefined, new FakeClock())
-  for (const responseCode of [ResponseCode.NO_PERMISSION, ResponseCode.SYSTEM_ERROR]) {
-    const clock = new FakeClock()
-    const backend = {
-      platform: { ...createRealPlatform(), clock },
-      clientId: 'a@b',
-      logger: silentLogger
-    }
-    const request = t.captureFn(() =>
-      Promise.reject(new ClientError('REFUSED', 'denied', { responseCode }))
-    )
-    const task = reportMemory(backend as unknown as Backend, 'proxy', 1, {
-      request
-    } as unknown as AnyBroker)
-    for (let seconds = 0; seconds < 60; seconds++) {
-      clock.stall(1_000)
-      await new Promise(setImmediate)
-    }
-    task.cancel()
-    t.equal(request.calls.length, 1)
-  }
 })

@@ -24,6 +24,7 @@ import {
   NoStatusError,
   statusOfGroup
 } from './raftCommands.ts'
+import { isAboutServers } from './serverCommands.ts'
 import { siteStatus } from './siteCommands.ts'
 
 /** Disk usage in percent. RocketMQ deletes old messages at 85 and rejects sends at 90. */
@@ -347,6 +348,18 @@ async function checkBrokers(
   return (await Promise.all(checks)).flat()
 }
 
+/** Returns the next step for a finding that names proxies, gateways or consoles. */
+function serverRemedy(text: string): string {
+  const [, first = 'NAME'] = /: (\w+@\S+)/.exec(text) ?? []
+  const steps = [
+    / is (?:missing|stopped)(?:,|$)/.test(text) && 'start the server, or restore its network',
+    / is denied(?:,|$)/.test(text) &&
+      'put the current password of an enabled super user into the file of the denied server, and restart it',
+    `if it is gone for good: mqadmin retireServer -s ${first}`
+  ]
+  return steps.filter(Boolean).join('; ')
+}
+
 async function checkBroker(context: CommandContext, address: string): Promise<Finding[]> {
   let info: ReadonlyMap<string, string>
   try {
@@ -368,7 +381,9 @@ async function checkBroker(context: CommandContext, address: string): Promise<Fi
     if (name === undefined || (severity !== 'warning' && severity !== 'critical')) continue
     // The name servers are more recent, and each leader would repeat the finding.
     if (name === 'groupMissing') continue
-    findings.push({ level: severity === 'critical' ? 2 : 1, text: `${address}: ${text}` })
+    const level = severity === 'critical' ? 2 : 1
+    if (isAboutServers(name)) findings.push({ level, text, next: serverRemedy(text) })
+    else findings.push({ level, text: `${address}: ${text}` })
   }
   if (info.has('ledgermqVersion')) return findings
   const percent = Math.round(Number(info.get('commitLogDiskRatio')) * 100)

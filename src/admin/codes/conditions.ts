@@ -135,7 +135,8 @@ export const conditionsCodes: LogCodes = {
   LMQ4022: {
     level: 'warn',
     summary: 'A name server does not list this broker (`nameServerFails`).',
-    remedy: 'See the details. Start the name server, or correct `namesrvAddr`.'
+    remedy:
+      'See the details. Start the name server, or correct `namesrvAddr`. After `code 16`, put the brokers’ `innerClientAuthenticationCredentials` into its file, and restart it.'
   },
   LMQ4023: {
     level: 'error',
@@ -313,6 +314,18 @@ export const conditionsCodes: LogCodes = {
       'Clients are rejected because another namespace has their topic or group (`namespaceRejected`).',
     remedy:
       'Use different names in each namespace. `mqadmin setNamespaces` transfers a topic or group, or shares it.'
+  },
+  LMQ4057: {
+    level: 'error',
+    summary: 'All proxies, or all gateways of a protocol, are unavailable (`protocolUnserved`).',
+    remedy:
+      'Start a missing or stopped server, or restore its network. Give a denied one the current password of an enabled super user, and restart it. If it is gone for good, run `mqadmin retireServer -s <name>`.'
+  },
+  LMQ4058: {
+    level: 'warn',
+    summary: 'A proxy, gateway or console is missing, stopped or denied (`serverUnavailable`).',
+    remedy:
+      'Start a missing or stopped server, or restore its network. Give a denied one the current password of an enabled super user, and restart it. If it is gone for good, run `mqadmin retireServer -s <name>`.'
   },
   LMQ4060: {
     level: 'error',

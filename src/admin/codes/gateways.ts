@@ -96,7 +96,7 @@ export const gatewaysCodes: LogCodes = {
   },
   LMQ6030: {
     level: 'warn',
-    summary: 'The account of a proxy or gateway is missing, wrong, or no super user.',
+    summary: 'The account of a proxy, gateway or console is missing, wrong, or no super user.',
     remedy: 'Correct the `settings`, and restart it.'
   },
   LMQ6102: {

@@ -83,6 +83,11 @@ export class Requester {
     return this.#shared.isClosed
   }
 
+  /** Whether it signs its requests. */
+  get hasAccount(): boolean {
+    return this.#shared.options.credentials !== null
+  }
+
   /** Returns a requester for the user, with the same connections and routes. */
   actingFor(user: string): Requester {
     if (user === ITSELF) return this

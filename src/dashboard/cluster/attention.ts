@@ -1,6 +1,7 @@
 /** Findings that need an operator's attention, shown at the top of the home page. */
 import { html } from 'hono/html'
 import { z } from 'zod'
+import { isAboutServers } from '../../admin/index.ts'
 import { withUptimeTimeout } from '../../platform/index.ts'
 import { connections, progressOf } from '../groups/groups.ts'
 import { keysPath } from '../groups/keys.ts'
@@ -70,7 +71,8 @@ async function conditionsOf(source: ClusterSource, findings: Finding[]): Promise
       const [kind, name] = key.split('.')
       // The page lists each missing group once, from the name servers.
       if (name === 'groupMissing') continue
-      if (name !== undefined && (kind === 'warning' || kind === 'critical'))
+      if (name === undefined || (kind !== 'warning' && kind !== 'critical')) continue
+      if (!isAboutServers(name) || findings.every(each => each.detail !== detail))
         findings.push({ kind, subject, detail, count: 0 })
     }
   })

@@ -15,6 +15,7 @@ import { NotFoundError, TextError } from '../errors.ts'
 import type { ClusterSource } from '../source.ts'
 import type { Translate } from '../texts/texts.ts'
 import { memberAt, redactedValue } from './broker.ts'
+import { retireServerAction } from './servers.ts'
 
 const address = nameField('Address')
 
@@ -137,7 +138,8 @@ export const CLUSTER_ACTIONS: readonly Action[] = [
   changeSetting,
   transferLeadership,
   addMember,
-  removeMember
+  removeMember,
+  retireServerAction
 ]
 
 interface Group {

@@ -1,4 +1,5 @@
 import { html } from 'hono/html'
+import { z } from 'zod'
 import { failureText, stateCell } from '../failures.ts'
 import { type Html, page, type View } from '../page.ts'
 import { isText } from '../texts/texts.ts'
@@ -22,6 +23,7 @@ import {
 } from './cluster.ts'
 import { drainSection } from './drain.ts'
 import type { ProxyRow } from './proxies.ts'
+import { loadServers, serverRow, serverTable } from './servers.ts'
 
 /** Brokers report the bound of a bucket. The one after this also stands for all longer times. */
 const LATENCY_BOUND_MS_MAX = 60_000
@@ -29,16 +31,21 @@ const LATENCY_BOUND_MS_MAX = 60_000
 export const CLUSTER_PAGE = page({
   path: '/',
   summary: 'What needs attention, and broker groups with their members',
-  response: clusterResponse.extend({ attention: attentionResponse }),
+  response: clusterResponse.extend({ attention: attentionResponse, servers: z.array(serverRow) }),
   load: async source => {
-    const [cluster, attention] = await Promise.all([loadCluster(source), loadAttention(source)])
-    return { ...cluster, attention }
+    const [cluster, attention, servers] = await Promise.all([
+      loadCluster(source),
+      loadAttention(source),
+      loadServers(source)
+    ])
+    return { ...cluster, attention, servers }
   },
-  show: ({ groups, proxies, attention }, view) => ({
+  show: ({ groups, proxies, attention, servers }, view) => ({
     title: view.translate('Cluster'),
     body: html`${attentionList(attention, outages({ groups, proxies }, view), view)}
 ${upgrades(groups, view).map(text => html`<p class="notice held">${withCommands(text)}</p>`)}
 ${groups.map(group => brokerGroup(group, view))}
+${serverTable(servers, view)}
 ${proxies.length === 0 ? '' : proxyTable(proxies, view)}`
   })
 })

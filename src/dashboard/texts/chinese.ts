@@ -4,6 +4,7 @@ import { CHINESE_JOBS } from './chineseJobs.ts'
 import { CHINESE_KEYS } from './chineseKeys.ts'
 import { CHINESE_LISTS } from './chineseLists.ts'
 import { CHINESE_QUOTAS } from './chineseQuotas.ts'
+import { CHINESE_SERVERS } from './chineseServers.ts'
 import { CHINESE_STATES } from './chineseStates.ts'
 
 /**
@@ -487,5 +488,6 @@ export const CHINESE = {
   ...CHINESE_KEYS,
   ...CHINESE_LISTS,
   ...CHINESE_QUOTAS,
+  ...CHINESE_SERVERS,
   ...CHINESE_STATES
 }

@@ -33,7 +33,7 @@ export const RUN = new Set(['sendMessage'])
 export const NOT_RUN = [
   ...['changeGroup', 'retryKey', 'skipKey', 'skipMessage', 'correctMessage', 'removeMember'],
   ...['setSchema', 'deleteSchema', 'addNameServers', 'removeNameServers', 'preferNameServers'],
-  ...['switchTls', 'pauseGroup', 'resumeGroup', 'setRetention']
+  ...['switchTls', 'pauseGroup', 'resumeGroup', 'setRetention', 'retireServer']
 ]
 
 /** Runs an action on the user's own topic and group, or on the user `shop`. */

@@ -1,10 +1,11 @@
 import { missingGroups } from '../../cluster/registration/clusterGroups.ts'
 import { NamespaceGuard } from '../../features/access/namespaces/index.ts'
+import { unavailableServers } from '../../features/cluster/servers/index.ts'
 import { MetadataExchange, type Peer } from '../../features/scaling/metadataExchange/index.ts'
 import { Placements } from '../../features/scaling/metadataExchange/placements.ts'
 import type { MemberContext } from '../context.ts'
 
-/** The conditions that concern the other groups of the cluster, or the metadata that they share. */
+/** The conditions that concern the cluster's other groups and servers, or their shared metadata. */
 export const clusterConditions = [
   {
     code: 'LMQ4055',
@@ -13,6 +14,22 @@ export const clusterConditions = [
     says: 'A broker group of the cluster is missing',
     ofGroup: true,
     find: (broker: MemberContext) => missingGroups(broker).join(', ') || null
+  },
+  {
+    code: 'LMQ4057',
+    name: 'protocolUnserved',
+    severity: 'critical',
+    says: 'No proxy or gateway is left for the clients of a protocol',
+    ofGroup: true,
+    find: (broker: MemberContext) => unavailableServers(broker, true)
+  },
+  {
+    code: 'LMQ4058',
+    name: 'serverUnavailable',
+    severity: 'warning',
+    says: 'A proxy, gateway or console is missing, stopped or denied',
+    ofGroup: true,
+    find: (broker: MemberContext) => unavailableServers(broker, false)
   },
   {
     code: 'LMQ4056',

@@ -2,7 +2,6 @@ import { bytesText, expiryOf, ownVersion } from '../../../platform/index.ts'
 import {
   compareText,
   javaDouble,
-  MemoryReport,
   responseTo,
   SystemTopic,
   Version
@@ -11,7 +10,7 @@ import { PENDING_SENDS_MAX, PUT_LATENCY_BUCKETS } from '../../../store/index.ts'
 import type { Handlers } from '../../core/handler.ts'
 import { findings, memoryUsages, uploadLag } from '../conditions/index.ts'
 import type { AdminContext } from '../context.ts'
-import { success, systemError } from './rejections.ts'
+import { systemError } from './rejections.ts'
 
 /** RocketMQ's value for "no buffer pool". */
 const NO_BUFFER_POOL = 2_147_483_647
@@ -42,11 +41,6 @@ export const statsAdminHandlers: Handlers<AdminContext> = {
     const table = new Map<string, string>()
     for (const name of Object.keys(values).sort(compareText)) table.set(name, String(values[name]))
     return responseTo(request, {}, { table })
-  },
-
-  REPORT_MEMORY(request, _caller, { memoryReports }) {
-    memoryReports.record(MemoryReport.decode(request.body))
-    return success()
   },
 
   /** This node's counts of the last minute, hour and day. */

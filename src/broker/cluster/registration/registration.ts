@@ -136,6 +136,11 @@ export class Registration {
     this.registerNow()
   }
 
+  /** The name servers, each with the reason of its last failure, or null. */
+  get links(): readonly Pick<NameServerLink, 'address' | 'failure'>[] {
+    return this.#nameServers
+  }
+
   /** Name servers that fail, each with the reason. */
   get failures(): readonly string[] {
     return this.#nameServers.flatMap(({ address, failure }) => {

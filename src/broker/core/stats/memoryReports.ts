@@ -1,9 +1,9 @@
 import { BoundedMap, type Clock, MEMORY_SHARES } from '../../../platform/index.ts'
-import { MEMORY_REPORT_MS, type MemoryReport } from '../../../protocol/index.ts'
+import { type MemoryReport, SERVER_REPORT_MS } from '../../../protocol/index.ts'
 
 const SERVERS_MAX = 256
 const SERVER_NAME = /^[!-~]{1,128}$/
-const KEPT_MS = 3 * MEMORY_REPORT_MS
+const KEPT_MS = 3 * SERVER_REPORT_MS
 const SHARES = [...Object.keys(MEMORY_SHARES), 'process']
 
 /** The last reports of the gateways and proxies that report to this member. */

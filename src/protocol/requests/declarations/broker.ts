@@ -147,10 +147,24 @@ export const brokerRequests = {
     responseBody: bodies.AccessUpdates,
     permission: clusterGet
   }),
-  /** A gateway or proxy reports its memory, which this member then shows with its own. */
-  REPORT_MEMORY: define(710_022, ['member', 'reads', 'errorCode'], {
+  /**
+   * A proxy, gateway or console reports that it runs, or that it is `stopping`. A leader expects
+   * the `server` from then on. Any member shows the reported memory with its own.
+   */
+  REPORT_SERVER: define(710_022, ['member', 'reads', 'errorCode'], {
+    fields: { server: optText, stopping: flag },
     body: bodies.MemoryReport,
     permission: servers
+  }),
+  LIST_SERVERS: define(710_023, ['member', 'reads', 'errorCode'], {
+    responseBody: bodies.ExpectedServers,
+    permission: clusterGet
+  }),
+  /** The group stops expecting a server. `outcome` is `retired`, `running` or `unknown`. */
+  RETIRE_SERVER: define(710_024, write, {
+    ...forOperators,
+    fields: { server: text },
+    response: { outcome: text }
   }),
   /** With a `username`, the member also compares its passwords with those of the name servers. */
   GET_SECRETS_STATUS: define(710_082, [...status, 'sentByMembers'], {

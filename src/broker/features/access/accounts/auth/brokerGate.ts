@@ -6,6 +6,7 @@ import {
   rejectionTexts4,
   rejectionTexts5
 } from '../../../../../access/index.ts'
+import { noteDeniedServer } from '../../../cluster/servers/index.ts'
 import type { SecurityContext } from '../context.ts'
 import { ownerOfGroupName } from '../retryNames.ts'
 
@@ -43,7 +44,10 @@ export function brokerGate(broker: SecurityContext): AccessGate {
     used: (origin, decision) => used.add(origin, decision),
     trusted: (origin, user) => used.addTrusted(origin, user),
     guesses: new PasswordGuesses(broker.platform.clock),
-    denied: broker.audit.denied,
+    denied: denial => {
+      broker.audit.denied(denial)
+      noteDeniedServer(broker, denial.request, denial.isAuthenticated)
+    },
     ownerOfGroup: name => ownerOfGroupName(name, broker.store)
   })
 }
