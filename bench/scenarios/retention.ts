@@ -1,8 +1,8 @@
 /**
  * Measures three brokers whose small disks turn over many times, with default retention.
  *
- *   node build/bench/scenarios/retention.js [--disk 256] [--turnovers 20] [--rounds 5]
- *     [--only turnover|read]
+ *   node build/bench/scenarios/retention.js [--disk 512] [--turnovers 20] [--rounds 5]
+ *     [--only turnover|read|pass]
  *
  * `--disk` is in MiB, and a segment is 1/32 of it. Needs Linux and root.
  */
@@ -15,13 +15,14 @@ import { LedgerMq } from '../clusters/ledgermq.ts'
 import { onCloudDisks } from '../harness/cloudDisk.ts'
 import { evictFiles } from '../harness/pageCache.ts'
 import { BACKLOG_TOPICS, BacklogLoad } from '../loads/backlogLoad.ts'
+import { PassLoad } from '../loads/passLoad.ts'
 import { type Sends, TURNOVER_BODY_BYTES, TurnoverLoad } from '../loads/turnoverLoad.ts'
 import { median } from '../report/figures.ts'
 import { machine } from '../rows/table.ts'
 
 const { values } = parseArgs({
   options: {
-    disk: { type: 'string', default: '256' },
+    disk: { type: 'string', default: '512' },
     turnovers: { type: 'string', default: '20' },
     rounds: { type: 'string', default: '5' },
     only: { type: 'string' }
@@ -34,12 +35,18 @@ const MESSAGE_BYTES = TURNOVER_BODY_BYTES + 91 + 4 + 42
 const KEPT_PERIOD = 10
 /** Turnovers of the disk by which the group lags then, so that it reads only moved messages. */
 const LAG_TURNOVERS = 1.25
+/** Turnovers in which it catches up again. */
+const READ_TURNOVERS = 0.25
 const POLL_MS = 50
 /** The backlog of `bench-backlog`, on a disk that it nearly fills. */
 const READ_MESSAGES = 1_000_000
 const READ_DISK_MIB = 1_920
 /** The part of that backlog that has certainly been moved. */
 const READ_FRACTION = 0.6
+/** Topics, each with a group, for which a pass of retention is timed. */
+const PASS_TOPICS = [500, 5_000] as const
+const PASSES = 15
+const PASS_DISK_MIB = 256
 
 const platform = createRealPlatform()
 
@@ -94,7 +101,7 @@ async function turnover(system: LedgerMq, diskMib: number): Promise<void> {
   await load.start()
   await run(1)
   // In turns, nothing is kept and a tenth is. The group reads its backlog between the rounds.
-  const each = Number(values.turnovers) / rounds / 2
+  const each = Math.max(0.5, (Number(values.turnovers) / rounds - LAG_TURNOVERS - READ_TURNOVERS) / 2)
   const ratios = { rate: [] as number[], p99: [] as number[] }
   let [keptBytes, writtenBytes] = [0, 0]
   for (let round = 0; round < rounds; round++) {
@@ -106,7 +113,7 @@ async function turnover(system: LedgerMq, diskMib: number): Promise<void> {
     keptBytes += (each * diskMessages * MESSAGE_BYTES) / KEPT_PERIOD
     writtenBytes += written() - before
     load.distance = 0
-    await run(0.25)
+    await run(READ_TURNOVERS)
     ratios.rate.push(kept.rate / plain.rate)
     ratios.p99.push(kept.p99Ms / plain.p99Ms)
     record(
@@ -148,9 +155,29 @@ async function readMoved(system: LedgerMq): Promise<void> {
   load.close()
 }
 
+/** Times the leader's survey and decision on a full disk, where each topic has a moved backlog. */
+async function timePasses(system: LedgerMq): Promise<void> {
+  const load = new PassLoad(platform, (await system.target()).address)
+  const perTopicMs: number[] = []
+  for (const topics of PASS_TOPICS) {
+    await load.growTo(topics)
+    await load.fill(PASS_DISK_MIB * MIB)
+    await system.idle()
+    const passesMs: number[] = []
+    for (let pass = 0; pass < 2 * PASSES; pass++) passesMs.push(await load.timePass())
+    // The first half warms the code up.
+    const passMs = median(passesMs.slice(PASSES))
+    record(`a pass with ${topics} topics and groups, ms`, passMs)
+    perTopicMs.push(passMs / topics)
+  }
+  record('cost for each topic, at ten times the topics', perTopicMs[1]! / perTopicMs[0]!)
+  load.close()
+}
+
 console.log(`${machine()}\n\n| figure | value |\n|---|---|`)
 const diskMib = Number(values.disk)
-if (values.only !== 'read') await withCluster(diskMib, [], system => turnover(system, diskMib))
+const isChosen = (part: string): boolean => (values.only ?? part) === part
+if (isChosen('turnover')) await withCluster(diskMib, [], system => turnover(system, diskMib))
 // No group has an offset yet, so this setting makes the messages owed.
-if (values.only !== 'turnover')
-  await withCluster(READ_DISK_MIB, ['cleanFileForciblyEnable=false'], readMoved)
+if (isChosen('read')) await withCluster(READ_DISK_MIB, ['cleanFileForciblyEnable=false'], readMoved)
+if (isChosen('pass')) await withCluster(PASS_DISK_MIB, [], timePasses)

@@ -657,7 +657,7 @@ const BENCHMARKS: Suite[] = [
     checks: 'that disks which turn over lose no backlog, and the cost of moving messages',
     after: 'src/store/retention, src/store/moved',
     needs: ['root'],
-    steps: [release(10)]
+    steps: [release(18)]
   }),
   benchmark('delays', 'delays', {
     checks: 'that none of a million delayed messages is lost, repeated or early',
