@@ -55,6 +55,10 @@ export class PassLoad {
 
   async #send(topic: string, bytes: number): Promise<void> {
     const body = this.#platform.random.bytes(bytes)
-    await this.#connection.invoke(RequestCode.SEND_MESSAGE_V2, sendFields(topic, 0, false, ''), body)
+    await this.#connection.invoke(
+      RequestCode.SEND_MESSAGE_V2,
+      sendFields(topic, 0, false, ''),
+      body
+    )
   }
 }

@@ -101,7 +101,10 @@ async function turnover(system: LedgerMq, diskMib: number): Promise<void> {
   await load.start()
   await run(1)
   // In turns, nothing is kept and a tenth is. The group reads its backlog between the rounds.
-  const each = Math.max(0.5, (Number(values.turnovers) / rounds - LAG_TURNOVERS - READ_TURNOVERS) / 2)
+  const each = Math.max(
+    0.5,
+    (Number(values.turnovers) / rounds - LAG_TURNOVERS - READ_TURNOVERS) / 2
+  )
   const ratios = { rate: [] as number[], p99: [] as number[] }
   let [keptBytes, writtenBytes] = [0, 0]
   for (let round = 0; round < rounds; round++) {

@@ -2,6 +2,7 @@
  * Topics with every kind of debt, on disks that turn over several times. The model and the cluster
  * simulation share it. See docs/internals/durability.md, "Owed messages stay".
  */
+import type { Broker } from '../../../../src/broker/index.ts'
 import type { SeededRandom } from '../../../helpers/seededRandom.ts'
 import {
   DISK_BYTES,
@@ -12,6 +13,7 @@ import {
   QUEUES
 } from '../availability/host.ts'
 import { CLUSTER } from '../cluster.ts'
+import type { Machine } from '../machine.ts'
 import { compareKept, movedPaths } from '../movedFiles.ts'
 import { CALM_MS, Waits } from '../waits.ts'
 import { Clients, leadingStore } from './clients.ts'
@@ -188,8 +190,13 @@ export class Backlogs {
     const host = this.#host
     await this.#skip(LONG.reserveHours + 1)
     const bodies = /m\d+ [a-z]{64}/
+    // A member that was removed learns of no decision, although it may still be running.
+    const isMember = ([, { store }]: readonly [Machine, Broker]): boolean =>
+      leadingStore(host)
+        ?.raft.status()
+        .members.some(({ id }) => id === store.raft.status().selfId) !== false
     const left = (): string[] =>
-      [...host.running()].flatMap(([{ name, disk }]) =>
+      [...host.running()].filter(isMember).flatMap(([{ name, disk }]) =>
         movedPaths(disk)
           .filter(path => bodies.test(disk.contents(path).toString('latin1')))
           .map(path => `${name}:${path}`)
