@@ -21,6 +21,7 @@ export * as brokerCommands from './cluster/brokerCommands.ts'
 export { callLeader } from './cluster/leaders.ts'
 export * as listCommands from './cluster/listCommands.ts'
 export * as memberCommands from './cluster/memberCommands.ts'
+export * from './cluster/memberReadiness.ts'
 export { durationText, MigratingGroup, runMigrationStep } from './cluster/migrationSteps.ts'
 export {
   availableUpgrade,

@@ -46,6 +46,7 @@ import * as members from './cluster/memberCommands.ts'
 import * as nameServers from './cluster/nameServerCommands.ts'
 import { raftStatus } from './cluster/raftCommands.ts'
 import { report } from './cluster/reportCommand.ts'
+import { raftCaughtUp, raftMayStop } from './cluster/restartCommands.ts'
 import * as roundTrips from './cluster/roundTripCommands.ts'
 import * as servers from './cluster/serverCommands.ts'
 import { siteFailback, siteTakeOver } from './cluster/siteCommands.ts'
@@ -222,6 +223,8 @@ const SECTIONS: Sections = {
     members.raftUpdateMember,
     members.raftRemoveMember,
     members.raftTransferLeader,
+    raftMayStop,
+    raftCaughtUp,
     members.raftForceRecover,
     members.raftWriteOff,
     ha.haStatus,

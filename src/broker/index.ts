@@ -14,6 +14,7 @@ export {
 export type { Caller, Handler } from './core/handler.ts'
 export type { LeaderTerm } from './core/leaderTerm.ts'
 export { ensureKeys, memberKeyOf } from './core/members/keys.ts'
+export { readKeyFile } from './core/secrets/index.ts'
 export { storedMessages } from './core/storedMessages.ts'
 export { userCommands } from './features/access/accounts/auth/index.ts'
 export {

@@ -169,3 +169,17 @@ export function unmapIpv4(address: string | undefined): string {
 export function listenHostOf(bindAddress: string): string | undefined {
   return bindAddress === '' || bindAddress === '0.0.0.0' ? undefined : bindAddress
 }
+
+const PROBE_TIMEOUT_MS = 1_000
+
+/** Resolves to whether a server accepts connections at this address. */
+export function isListening(network: Network, host: string, port: number): Promise<boolean> {
+  return new Promise(resolve => {
+    const socket = network.connect({ host, port, timeoutMs: PROBE_TIMEOUT_MS })
+    socket.onConnect(() => {
+      resolve(true)
+      socket.destroy()
+    })
+    socket.onClose(() => resolve(false))
+  })
+}

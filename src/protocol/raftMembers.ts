@@ -24,3 +24,9 @@ export const TRANSIENT_REJECTIONS: readonly string[] = [
 
 /** Duration from which a member's sync or round trip is reported as slow, ms. */
 export const SLOW_MS = 250
+
+/**
+ * Maximum number of committed entries that a ready member may lag by. An entry contains up to a few
+ * MB.
+ */
+export const READY_LAG_ENTRIES_MAX = 100

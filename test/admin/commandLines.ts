@@ -69,7 +69,7 @@ export async function commandLines(t: Test) {
     updateTopic -c C -t Chats -a +message.type=LITE; updateSubGroup -c C -g agents --attributes +lite.bind.topic=Chats
     getBrokerLiteInfo; getParentTopicInfo; getLiteTopicInfo; getLiteClientInfo; getLiteGroupInfo
     getLiteGroupInfo -p Chats -g agents -l a; triggerLiteDispatch; resendDeadLetters; backup
-    siteFailback -b ${address}; explainCode; context; context --context local; init`
+    raftCaughtUp -b ${address}; siteFailback -b ${address}; explainCode; context; context --context local; init`
     .trim()
     .split(/\s*[;\n]\s*/)
   const localValues: [RegExp, string][] = [

@@ -104,6 +104,8 @@ t.test(
       const [, added] = await Promise.all([start(3, 4), runExample(c, 'raftAddMember')])
       t.match(added, 'n3 is a voter')
       t.match(await runExample(c, 'raftRemoveMember'), 'n3 was removed')
+      t.match(await runExample(c, 'raftCaughtUp'), 'Yes: n1 has caught up')
+      t.match(await runExample(c, 'raftMayStop'), 'keeps 2 of 3 voters without n1')
       await runExample(c, 'raftTransferLeader')
       t.ok(n1.term.isActive)
       await runExample(c, 'raftWriteOff')

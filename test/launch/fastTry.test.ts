@@ -7,7 +7,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import t, { type Test } from 'tap'
 import { parsePortOffset, RAFT_CONFS, readLayout } from '../../src/launch/fastTry/layout.ts'
 import { localPlatform } from '../../src/launch/startup/environment.ts'
-import { isListening } from '../../src/launch/startup/settingOrigins.ts'
+import { isListening } from '../../src/platform/index.ts'
 import { freePortOffset } from '../helpers/freePorts.ts'
 import { thorough } from '../helpers/needs.ts'
 import {

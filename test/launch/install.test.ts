@@ -8,10 +8,11 @@ import {
   readdirSync,
   readFileSync,
   rmSync,
-  statSync
+  statSync,
+  symlinkSync
 } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import process from 'node:process'
 import t, { type Test } from 'tap'
 import { type InitRequest, initCluster } from '../../src/admin/index.ts'
@@ -29,9 +30,9 @@ function newMachine(t: Test) {
   t.teardown(() => rmSync(home, { recursive: true }))
   for (const path of ['scripts/install.sh', 'bin', 'conf', 'deploy/systemd', 'package.json'])
     cpSync(path, join(home, 'archive', path), { recursive: true })
-  for (const path of ['archive/build/launch', 'archive/node/bin'])
-    mkdirSync(join(home, path), { recursive: true })
-  cpSync('bin/mqadmin', join(home, 'archive/node/bin/node'))
+  mkdirSync(join(home, 'archive/node/bin'), { recursive: true })
+  symlinkSync(process.execPath, join(home, 'archive/node/bin/node'))
+  symlinkSync(resolve('build'), join(home, 'archive/build'))
   const init = (name: string, machines: string[], more: Partial<InitRequest> = {}) =>
     initCluster(createRealPlatform(), { directory: join(home, name), machines, ...more })
   const env = { ...process.env, DESTDIR: join(home, 'machine') }
@@ -60,12 +61,13 @@ t.test("install.sh takes a machine's folder", async t => {
 
   const edited = `${read('broker.conf').replace('PROM', 'DISABLE')}fileReservedTime=1\n`
   writeFile(pathOf('broker.conf'), edited)
-  writeFile(pathOf('secrets.key'), 'changed\n')
+  const key = `${Buffer.alloc(32, 1).toString('base64')}\n`
+  writeFile(pathOf('secrets.key'), key)
   await init('prod', ['a', 'b', 'd'])
   t.match(install('prod/a'), { status: 0 })
   t.match(install(), { status: 0 })
   t.equal(read('broker.conf'), edited.replace('n2-c:', 'n2-d:'), 'edits on the machine stay')
-  t.equal(read('secrets.key'), 'changed\n')
+  t.equal(read('secrets.key'), key)
 
   await init('other', ['a'])
   await init('trial', ['a'], { inPlace: true })
@@ -93,4 +95,34 @@ t.test("a folder of 0.6.0's init is installed as it is, and after a new run of i
   t.strictSame(nameServers(), expected)
   t.notMatch(read('environment'), ';')
   t.match(read('environment'), 'TZ=UTC')
+})
+
+t.test('a folder with which a service would not start installs nothing', async t => {
+  const { home, init, install, read } = newMachine(t)
+  await init('prod', ['a', 'b', 'c'], { gateways: ['proxy', 'mqtt', 'amqp'] })
+  t.match(install('prod/a'), { status: 0 })
+  const otherKey = readFileSync(join(home, 'prod/b/conf/member.key'), 'utf8')
+  const mistakes: [name: string, change: (text: string) => string, error: RegExp][] = [
+    ['broker.conf', text => `${text}flushDiskType=SYNC\n`, /^broker\.conf: .*flushDiskType/s],
+    ['namesrv.conf', text => `${text}listenPort=many\n`, /^namesrv\.conf: .*listenPort/s],
+    ['rmq-proxy.json', text => text.replace('8081', '8081,'), /^rmq-proxy\.json/],
+    ['mqtt.conf', text => `${text}mqttPort=70000\n`, /^mqtt\.conf: .*mqttPort/s],
+    ['amqp.conf', text => `${text}amqpPort=-1\n`, /^amqp\.conf: .*amqpPort/s],
+    ['console.properties', text => `${text}server.port=x\n`, /^console\.properties/],
+    ['environment', text => `${text}LEDGERMQ_LOG_LEVEL=loud\n`, /LEDGERMQ_LOG_LEVEL=loud/],
+    ['server.key', () => 'none', /server\.key/],
+    ['member.key', () => otherKey, /member\.pem cannot be used/],
+    ['secrets.key', () => 'short', /secretsKeyPath/]
+  ]
+  for (const [name, change, error] of mistakes) {
+    const path = join(home, 'prod/a/conf', name)
+    const text = readFileSync(path, 'utf8')
+    writeFile(path, change(text))
+    const { status, stderr } = install('prod/a')
+    t.match({ status, stderr }, { status: 1, stderr: error }, name)
+    t.equal(read(name), text)
+    writeFile(path, text)
+  }
+  for (const words of [['--wait'], ['--wait', 'x'], ['--restore', '/backups'], ['a', 'b'], ['-x']])
+    t.match(install(...words), { status: 2, stderr: /^Usage/ }, words.join(' '))
 })

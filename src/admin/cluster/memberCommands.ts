@@ -47,7 +47,7 @@ function changed({ refusal, text, leaderId }: RaftResponse) {
 /**
  * Returns the node to query: the one from `-b`, or a responding member of the only group in `-c`.
  */
-async function groupNode(
+export async function groupNode(
   context: CommandContext,
   { brokerAddr, clusterName: cluster }: Target
 ): Promise<string> {

@@ -1,4 +1,5 @@
 import { pause, type TextResponse } from '../../platform/index.ts'
+import { READY_LAG_ENTRIES_MAX } from '../../protocol/index.ts'
 import type { Member } from '../cluster/member.ts'
 import { MetadataExchange } from '../features/scaling/metadataExchange/index.ts'
 import type { MemberContext } from './context.ts'
@@ -7,11 +8,6 @@ interface Probed extends MemberContext {
   readonly member: Member
 }
 
-/**
- * Maximum number of committed entries that a ready member may lag by. An entry contains up to a few
- * MB.
- */
-const LAG_ENTRIES_MAX = 100
 /** Maximum wait for a change, in ms. keepalived polls every second. */
 const CHANGE_WAIT_MS = 800
 /**
@@ -56,7 +52,7 @@ function ready(broker: Probed | null): TextResponse {
   const { leaderId, leaderless, behind } = broker.store.raft.status()
   const { rejectionReason } = broker.admission
   if (rejectionReason !== null) return failed(rejectionReason)
-  if (leaderId !== null && (!broker.member.hasState() || behind > LAG_ENTRIES_MAX))
+  if (leaderId !== null && (!broker.member.hasState() || behind > READY_LAG_ENTRIES_MAX))
     return failed('copying the log of its group')
   const reason = leaderId === null ? (leaderless ?? 'no leader is known') : obstacle(broker)
   return reason === null ? passed('serving') : failed(reason)

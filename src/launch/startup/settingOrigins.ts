@@ -1,13 +1,12 @@
 /**
  * Ports and paths with the settings that chose them, so that errors can name the setting to change.
  */
-import type { Network } from '../../platform/index.ts'
+import { isListening, type Network } from '../../platform/index.ts'
 
 /** How long a port that is in use is retried, ms; the same as for a server. */
 const BIND_RETRY_MS = 3_000
 /** How long a port is retried that only an outgoing connection holds, ms. TIME_WAIT lasts 60 s. */
 const TIME_WAIT_MS = 65_000
-const PROBE_TIMEOUT_MS = 1_000
 
 const settings = new Map<number | string, string>()
 
@@ -64,16 +63,4 @@ export async function assertPortsFree(
     await listener.close()
   })
   await Promise.all(tried)
-}
-
-/** Resolves to whether a server accepts connections at this address. */
-export function isListening(network: Network, host: string, port: number): Promise<boolean> {
-  return new Promise(resolve => {
-    const socket = network.connect({ host, port, timeoutMs: PROBE_TIMEOUT_MS })
-    socket.onConnect(() => {
-      resolve(true)
-      socket.destroy()
-    })
-    socket.onClose(() => resolve(false))
-  })
 }

@@ -36,6 +36,7 @@ for unit in "$@"; do
       rm -f "$wants/$unit.service"
       [ -z "$now" ] || stop
       ;;
+    is-active:*) is_active || exit 3 ;;
     start:*) start ;;
     restart:*) stop && start ;;
     *) echo "systemctl $action: not implemented" >&2 && exit 1 ;;
