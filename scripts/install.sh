@@ -362,7 +362,8 @@ fi
   fi
   rm "$pending"
   status=0
-  check ready $services || status=$?
+  if among namesrv.conf "$stopping"; then goal=readyWithRoutes; else goal=ready; fi
+  check "$goal" $services || status=$?
 }
 case "$status" in
   0)

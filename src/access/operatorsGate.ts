@@ -5,6 +5,7 @@ import {
   type InitialUser,
   isSignedWith,
   type Origin,
+  previousPasswordAt,
   type RemotingCommand,
   UNSIGNED_BODY_BYTES_MAX
 } from '../protocol/index.ts'
@@ -49,23 +50,27 @@ export class OperatorsGate {
   constructor({ users, auditFiles: files, askBrokers, ...options }: OperatorsGateOptions) {
     this.#askBrokers = askBrokers
     this.#guesses = new PasswordGuesses(options.platform.clock)
+    const { clock } = options.platform
     const accounts = new Map(
-      users.map(({ username: name, password: secretKey, previousPassword }) => [
-        name,
-        new Account({
-          name,
-          secretKey,
-          previousSecretKey: previousPassword,
+      users.map(user => {
+        const common = {
+          name: user.username,
+          secretKey: user.password,
           isSuper: true,
           enabled: true,
           policies: null
-        })
-      ])
+        }
+        const withPrevious = new Account({ ...common, previousSecretKey: user.previousPassword })
+        const current = new Account(common)
+        const find = (): Account =>
+          previousPasswordAt(user, clock.wallMs()) === undefined ? current : withPrevious
+        return [user.username, find]
+      })
     )
     const exempt = accounts.size === 0 ? null : new Set<number>()
     this.#audit = new AuditTrail({ ...options, cluster: '', files })
     this.#gate = new AccessGate({
-      accounts: { find: name => accounts.get(name), trusts: () => false, onChange: () => {} },
+      accounts: { find: name => accounts.get(name)?.(), trusts: () => false, onChange: () => {} },
       rules: options.rules,
       cluster: '',
       words: rejectionTexts5,

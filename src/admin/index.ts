@@ -36,7 +36,8 @@ export * as groupCommands from './groups/groupCommands.ts'
 export * as keyCommands from './groups/keyCommands.ts'
 export { keyProgressOf } from './groups/keyCommands.ts'
 export * as offsetCommands from './groups/offsetCommands.ts'
-export { type InitRequest, initCluster } from './init/initCluster.ts'
+export { initCluster } from './init/initCluster.ts'
+export type { InitRequest } from './init/request.ts'
 export {
   availableActions,
   trackMessage

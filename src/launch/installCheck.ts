@@ -19,8 +19,9 @@ await main(async () => {
     const machine = await openMachine(home)
     const services = await readServices(machine, files)
     if (step === 'turn') await awaitTurn(machine, services, waitMs)
-    else if (step === 'ready') {
-      if (!(await awaitReadiness(machine, services, waitMs))) process.exitCode = GROUP_IS_INCOMPLETE
+    else if (step === 'ready' || step === 'readyWithRoutes') {
+      if (!(await awaitReadiness(machine, services, waitMs, step === 'readyWithRoutes')))
+        process.exitCode = GROUP_IS_INCOMPLETE
     } else if (step !== 'valid') throw new Error('This program belongs to scripts/install.sh.')
   } catch (error) {
     // The operator knows the files by their names, not by the path of this temporary copy.

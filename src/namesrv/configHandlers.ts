@@ -2,6 +2,7 @@ import { LogOnce } from '../platform/index.ts'
 import {
   ConfigError,
   passwordDigests,
+  previousPasswordAt,
   ResponseCode,
   response,
   responseTo
@@ -44,7 +45,11 @@ export function configHandlers(context: NameServerContext): NameServerHandlers {
     GET_PASSWORD_DIGESTS(request) {
       const { username } = request.header
       const user = config.users.findLast(each => each.username === username)
-      const digests = passwordDigests(username, user?.password, user?.previousPassword)
+      const digests = passwordDigests(
+        username,
+        user?.password,
+        previousPasswordAt(user, context.wallMs())
+      )
       return responseTo(request, { digests: digests.join() })
     },
 

@@ -1,51 +1,17 @@
 // tier: default
-import { X509Certificate } from 'node:crypto'
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import t, { type Test } from 'tap'
-import { runMqadmin } from '../../src/admin/index.ts'
+import t from 'tap'
 import { updatedText } from '../../src/admin/init/templates.ts'
 import { readTlsSettings } from '../../src/launch/startup/tlsSettings.ts'
 import { assertTrustIsChosen } from '../../src/launch/startup/tlsTrust.ts'
-import { createRealPlatform, issueCertificate, makeAuthority } from '../../src/platform/index.ts'
+import { issueCertificate, makeAuthority } from '../../src/platform/index.ts'
 import { makeCertificate } from '../../src/platform/tls/certificate.ts'
 import { useQuickKeys } from '../helpers/quickKeys.ts'
+import { workstation } from './workstation.ts'
 
 useQuickKeys(t)
 const THREE = '-m 10.0.0.11,10.0.0.12,10.0.0.13'
-const platform = createRealPlatform()
-
-/** An operator's home directory. Paths are relative to it. */
-function workstation(t: Test) {
-  const home = mkdtempSync(join(tmpdir(), 'ledgermq-init-'))
-  t.teardown(() => rmSync(home, { recursive: true }))
-  const read = (path: string): string => readFileSync(join(home, path), 'utf8')
-  const write = (path: string, text: string): void => writeFileSync(join(home, path), text)
-  return {
-    home,
-    read,
-    write,
-    edit: (path: string, from: string, to: string) => write(path, read(path).replace(from, to)),
-    certificate: (path: string) => new X509Certificate(read(path)),
-    context: () => JSON.parse(read('.config/ledgermq/contexts.json')).clusters.prod,
-    files: (): Record<string, string> =>
-      Object.fromEntries(
-        readdirSync(home, { recursive: true, encoding: 'utf8' })
-          .filter(path => statSync(join(home, path)).isFile())
-          .map(path => [path, read(path)])
-      ),
-    async init(words: string, directory = 'prod') {
-      let text = ''
-      const print = (more: string): void => {
-        text += more
-      }
-      const argv = `init -d ~/${directory} ${words}`.trim().replaceAll('~', home).split(' ')
-      const io = { stdout: print, stderr: print, env: { HOME: home }, platform }
-      return { status: await runMqadmin(argv, io), text }
-    }
-  }
-}
 
 t.test('each machine gets its own files, and no key of an authority', async t => {
   const { init, files, home, read, certificate, context } = workstation(t)

@@ -508,6 +508,18 @@ const DOCUMENTS: Suite[] = [
     steps: [night(8)]
   },
   {
+    name: 'life',
+    checks:
+      'a cluster of `mqadmin init` under load: a migration, changes, an upgrade and a recovery',
+    after: 'src/admin/init, src/launch/install, scripts/install.sh',
+    command: program('operating/life'),
+    needs: ['root', ...JAVA],
+    results: 'output',
+    cores: 1,
+    isIsolated: true,
+    steps: [night(15)]
+  },
+  {
     name: 'deleted-lines',
     checks: 'that the start or `check` names each line of `mqadmin init` that one machine lacks',
     after: 'src/admin/init, src/broker/config',

@@ -1,5 +1,5 @@
 /** The machines and services of a cluster that `mqadmin init` has written. */
-import { isLoopback } from '../../platform/index.ts'
+import { groupBy } from '../../platform/index.ts'
 import type { Credentials } from '../../protocol/index.ts'
 import { CommandError } from '../cli/errors.ts'
 
@@ -57,8 +57,45 @@ export interface Layout {
   readonly peerSecret?: string
   /** The content of secrets.key. */
   readonly secretsKey: string
+  /** The keys that `secretsKey` has replaced, the newest first. Older backups need them. */
+  readonly formerKeys?: readonly string[] | undefined
+  /** The secrets that the last rotation has replaced, until they are revoked. */
+  readonly previous?: PreviousSecrets | undefined
+  /** The addresses of members that are installed with the folder of another member on their host. */
+  readonly guests?: readonly string[] | undefined
+  /** The groups that were restored from a backup. Their members join the first one by themselves. */
+  readonly recovered?: readonly string[] | undefined
+  /** Name servers that this directory does not describe, as `host:port`. */
+  readonly otherNameServers?: readonly string[] | undefined
+  /** Whether no machine runs a name server. */
+  readonly lacksNameServers?: boolean | undefined
+  readonly adoption?: Adoption | undefined
 }
 
+/** Servers accept these too, while the machines are installed one at a time. */
+export interface PreviousSecrets {
+  /** The password of `inner`; missing if the brokers had another account, or keep theirs. */
+  readonly inner?: string | undefined
+  readonly peerSecret: string
+  /** When the previous passwords expire, in the format of ISO 8601. */
+  readonly validUntil: string
+}
+
+/** The parts of a RocketMQ cluster that its clients rely on. They replace our defaults. */
+export interface Adoption {
+  /** A super user or admin of RocketMQ; null if it has no access control. */
+  readonly account: Credentials | null
+  /** The content of plain_acl.yml; null without `aclEnable`. */
+  readonly plainAcl: string | null
+  /** `none`: clients and servers use plaintext. Otherwise the value of `tls.server.mode`. */
+  readonly tls: 'none' | 'permissive' | 'enforcing'
+  /** RocketMQ's settings, by group. A group that is added later gets those of the first. */
+  readonly settings: Readonly<Record<string, Readonly<Record<string, string>>>>
+  /** The addresses of RocketMQ's brokers, for each group whose migration is not finished. */
+  readonly brokers: Readonly<Record<string, readonly string[]>>
+}
+
+/** A member of a group, with the services that its files describe. */
 export interface Machine {
   /** `host`, or `host:port` with a broker port other than the default. */
   readonly address: string
@@ -66,6 +103,8 @@ export interface Machine {
   readonly host: string
   /** Name of its folder. */
   readonly folder: string
+  /** Begins the names of a guest's files and store, such as `broker-b.`; '' for other members. */
+  readonly prefix: string
   readonly group: string
   readonly id: string
   /** Distance of all its ports from the defaults. */
@@ -94,25 +133,80 @@ export function parseMachine(text: string): string {
   return Number(port) === PORTS.broker ? parsed : `${parsed}:${Number(port)}`
 }
 
-/** Lists the machines. The first has the console; the first two have name servers and gateways. */
-export function machinesOf({ groups, gateways }: Layout): Machine[] {
+/** Splits an address that `parseMachine` has returned. */
+export function hostAndPort(address: string): { host: string; port: number } {
+  const [, host, port = PORTS.broker] = MACHINE.exec(address)!
+  return { host: host!, port: Number(port) }
+}
+
+/** Lists the members. The first has the console; the first two have name servers and gateways. */
+export function machinesOf(layout: Layout): Machine[] {
+  const { groups, gateways, guests = [], lacksNameServers } = layout
   const members = Object.entries(groups).flatMap(([group, addresses]) =>
-    Object.entries(addresses).map(([id, address]) => ({ group, id, address }))
+    Object.entries(addresses).map(([id, address]) => ({
+      group,
+      id,
+      address,
+      ...hostAndPort(address)
+    }))
   )
-  return members.map((member, index) => {
-    const [, host, port = PORTS.broker] = MACHINE.exec(member.address)!
+  const owners = members.filter(({ address }) => !guests.includes(address))
+  return members.map(member => {
+    const { port, ...identity } = member
+    const index = owners.indexOf(member)
+    const owner = index < 0 ? owners.find(({ host }) => host === member.host) : member
+    if (owner === undefined)
+      throw new CommandError(
+        `${member.group} on ${member.host} is installed with the folder of a member that would leave: move or remove it first`
+      )
+    // An adopted group has other ports beside RocketMQ, and loops copy folders by their hosts.
+    const name = layout.adoption !== undefined && !layout.inPlace ? owner.host : owner.address
+    const hasFrontEnds = index === 0 || index === 1
     return {
-      ...member,
-      host: host!,
+      ...identity,
       // scp takes a name with a colon for that of a remote file.
-      folder: member.address.replace(/[[\]]/g, '').replaceAll(':', '_'),
-      portOffset: Number(port) - PORTS.broker,
+      folder: name.replace(/[[\]]/g, '').replaceAll(':', '_'),
+      prefix: index < 0 ? `${member.group}.` : '',
+      portOffset: port - PORTS.broker,
       services: [
-        ...(index < 2 ? (['namesrv', 'broker', ...gateways] as const) : (['broker'] as const)),
+        ...(hasFrontEnds && lacksNameServers !== true ? (['namesrv'] as const) : []),
+        'broker',
+        ...(hasFrontEnds ? gateways : []),
         ...(index === 0 ? (['console'] as const) : [])
       ]
     }
   })
+}
+
+/**
+ * Returns the member that should lead each group that shares a host with another group, so that no
+ * host has two leaders before each has one.
+ */
+export function preferredLeaders(machines: readonly Machine[]): Map<string, Machine> {
+  const leaders = new Map<string, Machine>()
+  const load = ({ host }: Machine): number =>
+    [...leaders.values()].filter(leader => leader.host === host).length
+  for (const [group, members] of groupBy(machines, machine => machine.group)) {
+    const shares = ({ host }: Machine): boolean =>
+      machines.some(other => other.host === host && other.group !== group)
+    if (members.some(shares))
+      leaders.set(
+        group,
+        members.reduce((best, each) => (load(each) < load(best) ? each : best))
+      )
+  }
+  return leaders
+}
+
+/** Returns the brokers' account; null in an adopted cluster without access control. */
+export function innerAccountOf({
+  adoption,
+  serverPasswords,
+  passwords
+}: Layout): Credentials | null {
+  return adoption !== undefined && serverPasswords === undefined
+    ? adoption.account
+    : { accessKey: 'inner', secretKey: passwords.inner }
 }
 
 /** Returns the account with which a service of this machine signs its requests to the brokers. */
@@ -120,13 +214,11 @@ export function accountOf(
   layout: Layout,
   machine: Machine,
   service: Gateway | 'console'
-): Credentials {
+): Credentials | null {
   const peers = machinesOf(layout).filter(({ services }) => services.includes(service))
   const accessKey = `${service}-${peers.findIndex(({ address }) => address === machine.address) + 1}`
   const secretKey = layout.serverPasswords?.[accessKey]
-  return secretKey === undefined
-    ? { accessKey: 'inner', secretKey: layout.passwords.inner }
-    : { accessKey, secretKey }
+  return secretKey === undefined ? innerAccountOf(layout) : { accessKey, secretKey }
 }
 
 export function portOf({ portOffset }: Machine, name: PortName): number {
@@ -137,54 +229,33 @@ export function addressOf(machine: Machine, name: PortName): string {
   return `${machine.host}:${portOf(machine, name)}`
 }
 
-/** Returns the addresses of a service, separated by `;`. */
-export function addressesOf(layout: Layout, service: 'namesrv' | Gateway, port: PortName): string {
+export function addressesOf(
+  layout: Layout,
+  service: 'namesrv' | Gateway,
+  port: PortName
+): string[] {
   return machinesOf(layout)
     .filter(({ services }) => services.includes(service))
     .map(machine => addressOf(machine, port))
-    .join(';')
 }
 
-/**
- * Returns the members of a group that is to run on `addresses`. A machine that stays keeps its id,
- * and a new one takes that of a machine that leaves, else an unused one.
- * @throws CommandError if the group would lose its majority.
- */
-export function membersFor(
-  group: string,
-  before: Readonly<Record<string, string>>,
-  addresses: readonly string[]
-): Record<string, string> {
-  const known = Object.values(before)
-  const added = addresses.filter(address => !known.includes(address))
-  const stayCount = addresses.length - added.length
-  if (known.length > 0 && stayCount <= known.length / 2)
-    throw new CommandError(
-      `${group} runs on ${known.join()}, and most of them must stay: replace one at a time, or name another group with -g`
-    )
-  const members: Record<string, string> = {}
-  for (const [id, address] of Object.entries(before)) {
-    const next = addresses.includes(address) ? address : added.shift()
-    if (next !== undefined) members[id] = next
-  }
-  for (let number = 0; added.length > 0; number++) members[`n${number}`] ??= added.shift()!
-  return members
+/** Returns all name servers, separated by `;`. */
+export function nameServersOf(layout: Layout): string {
+  const own = addressesOf(layout, 'namesrv', 'nameServer')
+  return [...new Set([...own, ...(layout.otherNameServers ?? [])])].join(';')
 }
 
-/** @throws CommandError if two machines would share a port, or could not reach each other. */
-export function checkMachines(machines: readonly Machine[]): void {
-  const local = machines.filter(({ host }) => isLoopback(host))
-  if (local.length > 0 && local.length < machines.length)
-    throw new CommandError(`${local[0]!.address} is a loopback address: the others cannot reach it`)
-  const owners = new Map<string, Machine>()
-  for (const machine of machines)
-    for (const port of ALL_PORTS) {
-      const key = `${local.length > 0 ? '' : machine.host}:${port + machine.portOffset}`
-      const other = owners.get(key)
-      if (other !== undefined)
-        throw new CommandError(
-          `${other.address} (${other.group}) and ${machine.address} (${machine.group}) would use the same ports: name each machine once, or add ports such as :10911 and :10931`
-        )
-      owners.set(key, machine)
-    }
+/** Returns all ports that a member and its services may use. */
+export function portsOf(address: string): number[] {
+  return ALL_PORTS.map(port => port + hostAndPort(address).port - PORTS.broker)
+}
+
+/** Finds a member in another layout, where it may have another address. */
+export function sameMember(among: readonly Machine[], { group, id }: Machine): Machine | undefined {
+  return among.find(each => each.group === group && each.id === id)
+}
+
+/** Returns the lines of secrets.key. The first one encrypts. */
+export function keysOf({ secretsKey, formerKeys = [] }: Layout): string[] {
+  return [secretsKey, ...formerKeys]
 }

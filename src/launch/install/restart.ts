@@ -41,12 +41,14 @@ export async function awaitTurn(
 /**
  * Resolves to true when all services are ready, and to false if a broker runs whose group needs
  * other machines. Gateways cannot start before a group serves, so they may not be awaited.
+ * `needsRoutes` is false for a new name server, which the other machines do not know yet.
  * @throws Error if a service is not ready after `waitMs`.
  */
 export async function awaitReadiness(
   machine: ThisMachine,
   services: readonly Service[],
-  waitMs: number
+  waitMs: number,
+  needsRoutes: boolean
 ): Promise<boolean> {
   const brokers = services.filter(service => service.kind === 'broker')
   const blocked = new Set<BrokerService>()
@@ -61,9 +63,11 @@ export async function awaitReadiness(
   const canStart = blocked.size === 0 || blocked.size < brokers.length
   for (const service of services) {
     if (service.kind === 'broker' || service.kind === 'console') continue
-    if (service.kind === 'name server')
+    const isNameServer = service.kind === 'name server'
+    if (isNameServer && needsRoutes)
       await insist(machine, {}, waitMs, admin => hasRoutes(admin, service, nameServersOf(machine)))
-    else if (canStart) await insist(machine, {}, waitMs, () => listens(machine, service))
+    else if (isNameServer || canStart)
+      await insist(machine, {}, waitMs, () => listens(machine, service))
   }
   return blocked.size === 0
 }

@@ -5,6 +5,7 @@ import { type Disk, readText } from '../../platform/index.ts'
 import {
   type Credentials,
   inFile,
+  isInheritedKey,
   readSettings,
   writePropertiesFile
 } from '../../protocol/index.ts'
@@ -14,9 +15,6 @@ import type { PlainAcl } from '../live/accounts.ts'
 export const RAFT_PORT_OFFSET = 30_000
 export const ACL_FILE = 'conf/plain_acl.yml'
 const HEAD = '# Written by mqadmin migrate check'
-/** Keys that describe a machine, a role or RocketMQ's way of storing. */
-const NOT_INHERITED =
-  /^(rocketmqHome|brokerIP\d|brokerId|brokerRole|brokerPermission|brokerConfigPath|configBlackList|listenPort|bindAddress|ha[A-Z].*|storePath.*|dLeger.*|enableDLegerCommitLog|enableControllerMode|preferredLeaderId|inSyncReplicas|slaveReadEnable|flushDiskType|mappedFileSize.*|metricsPromExporter.*|innerClientAuthenticationCredentials)$/
 /** RocketMQ also reports the defaults that nobody has chosen. These would override better ones. */
 const REPLACED_DEFAULTS = ['cleanFileForciblyEnable=true', 'maxTransferCountOnMessageInDisk=8']
 
@@ -51,7 +49,7 @@ export function inheritedSettings(settings: ReadonlyMap<string, string>): [strin
     const value = raw.trim()
     if (REPLACED_DEFAULTS.includes(`${key}=${value}`)) return []
     const hasEffect = spec !== undefined && spec.effect !== 'none' && spec.effect !== 'missing'
-    const isInherited = hasEffect && !NOT_INHERITED.test(key)
+    const isInherited = hasEffect && isInheritedKey(key)
     return isInherited && value !== '' && value !== String(spec.default) ? [[key, value]] : []
   })
 }

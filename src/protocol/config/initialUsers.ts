@@ -15,6 +15,8 @@ export interface InitialUser {
   readonly password: string
   /** Name servers and containers accept it too, while a password is being changed. */
   readonly previousPassword?: string
+  /** The time at which `previousPassword` expires, in ms since 1970; missing if it never does. */
+  readonly previousUntilMs?: number
 }
 
 /**
@@ -25,11 +27,20 @@ export function initialUsers(values: ConfigValues, problems: string[]): InitialU
   const read = (key: keyof ConfigValues, name: string, secret: string): InitialUser[] => {
     if (values[key].trim() === '') return []
     try {
-      const { [name]: username, [secret]: password, previous } = JSON.parse(values[key])
+      const {
+        [name]: username,
+        [secret]: password,
+        previous,
+        previousValidUntil
+      } = JSON.parse(values[key])
       const more =
         typeof previous === 'string' && previous !== '' ? { previousPassword: previous } : {}
+      const expiry =
+        previousValidUntil === undefined ? {} : { previousUntilMs: Date.parse(previousValidUntil) }
+      if (Number.isNaN(expiry.previousUntilMs))
+        problems.push(`${key}: write previousValidUntil like 2030-01-31T12:00:00Z`)
       if (typeof username === 'string' && typeof password === 'string')
-        return [{ username, password, ...more }]
+        return [{ username, password, ...more, ...expiry }]
     } catch {
       // Reported below.
     }
@@ -69,4 +80,14 @@ export function passwordDigests(name: string, ...passwords: (string | undefined)
   return passwords.flatMap(password =>
     password === undefined ? [] : createHash('sha256').update(`${name}\n${password}`).digest('hex')
   )
+}
+
+/** Returns the previous password of a user, unless it has expired by this wall-clock time. */
+export function previousPasswordAt(
+  user: InitialUser | undefined,
+  wallMs: number
+): string | undefined {
+  return wallMs < (user?.previousUntilMs ?? Number.POSITIVE_INFINITY)
+    ? user?.previousPassword
+    : undefined
 }

@@ -15,8 +15,12 @@ const ARCHIVE = 'LEDGERMQ_ARCHIVE'
 
 export const production = new Page('production')
 
-/** Builds the release archive, and runs this program again in namespaces. Resolves to its status. */
+/**
+ * Runs this program again in namespaces, and resolves to its status. It builds the release archive,
+ * unless LEDGERMQ_ARCHIVE names one.
+ */
 export function runWithArchive(): Promise<number> {
+  if (process.env[ARCHIVE] !== undefined) return runInside()
   const output = execFileSync('scripts/release/archive.sh', { encoding: 'utf8' })
   return runInside(undefined, { [ARCHIVE]: output.trim().split('\n').at(-1)! })
 }
@@ -24,15 +28,15 @@ export function runWithArchive(): Promise<number> {
 export class Cluster {
   readonly links: Links
   readonly workstation: Host
-  /** 10.0.0.11 to 10.0.0.14. The first interface of each has an address that nobody reaches. */
-  readonly machines: readonly [Host, Host, Host, Host]
+  /** 10.0.0.11 to 10.0.0.14, or more. The first interface of each has an address that nobody reaches. */
+  readonly machines: readonly [Host, Host, Host, Host, ...Host[]]
 
-  static async open(directory: string): Promise<Cluster> {
+  static async open(directory: string, machineCount = 4): Promise<Cluster> {
     const links = new Links('10.0.0')
     await links.open()
     installRemoteShell(directory)
     const machines: Host[] = []
-    for (const n of [0, 1, 2, 3]) {
+    for (let n = 0; n < machineCount; n++) {
       const address = await links.addNode(`m${n}`, `203.0.113.${11 + n}`)
       machines.push(new Host(directory, address, `m${n}`))
     }
@@ -58,11 +62,24 @@ export class Cluster {
     return output
   }
 
-  /** Copies and installs a machine's folder, and waits for its broker. */
-  async install(machine: Host): Promise<void> {
-    const all = production.block('scp', { '10.0.0.11 10.0.0.12 10.0.0.13': machine.address })
-    await this.workstation.run(all.slice(all.indexOf('for m')))
-    if (!(await machine.hasStarted('broker'))) throw new Error(machine.journal('broker'))
+  /** Runs the loop of the page for these machines. Resolves to its output, also if it breaks off. */
+  loop(machines: readonly Host[], options = ''): Promise<string> {
+    const values = {
+      '10.0.0.11 10.0.0.12 10.0.0.13': machines.map(({ address }) => address).join(' '),
+      'install.sh ': `install.sh ${options} `
+    }
+    return this.workstation.run(
+      production.block('scp', values).replace(/^(tar|mqadmin) .*\n/gm, '')
+    )
+  }
+
+  /** Copies and installs the folders of machines. Rejects unless the script succeeds on each. */
+  async install(machines: Host | readonly Host[], options = ''): Promise<string> {
+    const all = [machines].flat()
+    const output = await this.loop(all, options)
+    if (output.match(/^This machine is (ready|installed)/gm)?.length !== all.length)
+      throw new Error(output)
+    return output
   }
 
   /** Removes LedgerMQ from a machine, with its data and its folder on the workstation. */

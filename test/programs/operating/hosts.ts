@@ -84,7 +84,7 @@ export class Host extends Machine {
   protected override servers(): Map<string, number> {
     const servers = super.servers()
     for (const file of readdirSync(this.root + UNITS)) {
-      const name = /^ledgermq-(\w+)\.pid$/.exec(file)?.[1]
+      const name = /^ledgermq-([\w@-]+)\.pid$/.exec(file)?.[1]
       if (name !== undefined) servers.set(name, Number(this.read(`${UNITS}/${file}`)))
     }
     return servers

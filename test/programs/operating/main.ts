@@ -287,13 +287,7 @@ t.test('a machine is replaced by one with another address', RECIPE, async t => {
   await until('a leader', () => run('mqadmin topicStatus -t Orders'))
   await run(update!)
   cluster.edit(m1, text => `${text}shutdownGraceSeconds=30\n`)
-  for (const machine of [m1, m2]) {
-    await until('three members', async () => {
-      const status = await run(production.line('mqadmin raftStatus'))
-      return status.match(/^n\d +(leader|voter) +up /gm)?.length === 3
-    })
-    await cluster.install(machine)
-  }
+  await cluster.install([m1, m2])
   t.match(m1.read('/etc/ledgermq/broker.conf'), /n0-10.0.0.14:.*shutdownGraceSeconds=30/s)
   t.notMatch(await cluster.reports(/3 of 3 members/), m0.address)
   t.strictSame(spare.services(), ['broker', 'console', 'namesrv'])
@@ -380,7 +374,9 @@ async function relayTo(port: number): Promise<string> {
 
 t.test('no command of these pages was left out', async t => {
   // test/launch/container.test.ts runs the commands of broker containers.
-  const isElsewhere = (line: string): boolean => /(add|remove)Broker/.test(line)
+  // The suite `life` runs those that change and recover a cluster.
+  const isElsewhere = (line: string): boolean =>
+    /(add|remove)Broker|raftMayStop|raftCaughtUp|--recover|--adopt/.test(line)
   for (const page of hasStore ? pages : [production, raft, site, scaling])
     t.strictSame(
       page.untaken().filter(line => !isElsewhere(line)),

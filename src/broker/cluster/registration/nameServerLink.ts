@@ -149,10 +149,10 @@ export class NameServerLink {
     this.#isRegistered = false
     this.otherLog = null
     this.#cached = null
-    const { client, logger, requests } = this.#host
+    const { logger, requests } = this.#host
     const nameServer = this.address
     try {
-      await client.invoke(nameServer, requests.unregister(), UNREGISTER_TIMEOUT_MS)
+      await this.#send(requests.unregister(), UNREGISTER_TIMEOUT_MS)
       logger.info('Unregistered', { nameServer })
     } catch (error) {
       logger.warn('LMQ3011: Failed to unregister from a name server', {
@@ -271,12 +271,21 @@ export class NameServerLink {
   }
 
   async #invoke(command: RemotingCommand, acceptedCode?: number): Promise<RemotingCommand> {
-    const { client, timeoutMs, requests } = this.#host
-    const response = await client.invoke(this.address, command, timeoutMs())
+    const { timeoutMs, requests } = this.#host
+    const response = await this.#send(command, timeoutMs())
     if (response.version < Version.V5_0_0 && this.#isOpen) requests.oldNameServers.add(this.address)
     else requests.oldNameServers.delete(this.address)
     if (response.code === ResponseCode.SUCCESS || response.code === acceptedCode) return response
     throw new Error(`code ${response.code}: ${response.remark ?? ''}`)
+  }
+
+  /** During a change of the brokers' password, a name server may know only the previous one. */
+  async #send(command: RemotingCommand, timeoutMs: number): Promise<RemotingCommand> {
+    const { client, requests } = this.#host
+    const response = await client.invoke(this.address, command, timeoutMs)
+    const again =
+      response.code === ResponseCode.NO_PERMISSION ? requests.withPreviousPassword(command) : null
+    return again === null ? response : await client.invoke(this.address, again, timeoutMs)
   }
 
   #succeeded(): void {

@@ -253,6 +253,14 @@ export class RegistrationRequests {
     return this.#signed(requestOf(RequestCode.REGISTER_TOPIC_IN_NAMESRV, fields, body))
   }
 
+  /** Returns a copy that is signed with `previous` of the brokers' account; null if it has none. */
+  withPreviousPassword(request: RemotingCommand): RemotingCommand | null {
+    const { innerCredentials, initialUsers } = this.#host.config.settings
+    const secretKey = initialUsers.at(-1)?.previousPassword
+    if (innerCredentials === null || secretKey === undefined) return null
+    return signed({ ...request }, { ...innerCredentials, secretKey })
+  }
+
   #signed(request: RemotingCommand): RemotingCommand {
     return signed(request, this.#host.config.settings.innerCredentials)
   }

@@ -3,7 +3,7 @@
  * member gets the whole log, so it must prove as much as a super user: a member that has the log
  * proves the members' key, and an empty one the password of a super user from its file.
  */
-import { compareText, SAMPLE_SECRET_KEYS } from '../../../../protocol/index.ts'
+import { compareText, previousPasswordAt, SAMPLE_SECRET_KEYS } from '../../../../protocol/index.ts'
 import type { ConnectingPeer, PeerGuard } from '../../../../raft/index.ts'
 import { CLUSTER, FLAG_VALUES, ValueMap } from '../../../../store/index.ts'
 import type { Feature } from '../../../core/feature.ts'
@@ -94,7 +94,10 @@ export class MemberSecrets implements PeerGuard, Feature {
     const { initialUsers } = config.settings
     const ofFile = initialUsers
       .filter(({ username }) => this.#trustsFile(username))
-      .flatMap(({ password, previousPassword }) => [password, previousPassword])
+      .flatMap(user => [
+        user.password,
+        previousPasswordAt(user, this.#broker.platform.clock.wallMs())
+      ])
     const others = access?.names() ?? auth.namesWithoutServers()
     const names = [...initialUsers.map(({ username }) => username), ...others.sort(compareText)]
     const ofLog = gate.superPasswords(names)
