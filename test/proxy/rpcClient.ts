@@ -65,8 +65,11 @@ export class RpcClient {
   readonly #headers: Headers
   readonly #client: Client & Record<string, (...given: unknown[]) => unknown>
 
-  /** `javaVersion`: as a Java client of that version. Clients share a connection unless `isAlone`. */
-  constructor(port: number, id: string, javaVersion: string = '', isAlone = false, ca?: Buffer) {
+  /**
+   * `port` may be a whole address. `javaVersion`: as a Java client of that version. Clients share a
+   * connection unless `isAlone`.
+   */
+  constructor(port: number | string, id: string, javaVersion: string = '', isAlone = false, ca?: Buffer) {
     this.id = id
     this.#headers = new Metadata()
     if (javaVersion !== '') {
@@ -74,7 +77,7 @@ export class RpcClient {
       this.#headers.set('x-mq-client-version', javaVersion)
     }
     this.#headers.set('x-mq-client-id', id)
-    const address = `127.0.0.1:${port}`
+    const address = typeof port === 'string' ? port : `127.0.0.1:${port}`
     // TLS allows no IP address as a server's name, so only the issuer is verified.
     const security =
       ca === undefined

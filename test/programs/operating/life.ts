@@ -1,6 +1,6 @@
 /**
  * Takes clusters of `mqadmin init` through their life with the lines of docs/operating/production.md,
- * while an application sends: `scripts/suite.sh life [PATTERN]`. Needs root, iproute2, procps, a
+ * while applications send: `scripts/suite.sh life [PATTERN]`. Needs root, iproute2, procps, a
  * JDK 17 and Maven.
  */
 import { copyFileSync, mkdtempSync, rmSync } from 'node:fs'
@@ -12,17 +12,16 @@ import { resolveClassPath } from '../../../bench/peers/rocketmq.ts'
 import { isInside } from '../chaos/isolation.ts'
 import { ADMIN, NAME_SERVER, Source } from '../migration/source.ts'
 import { Cluster, production, runWithArchive } from './cluster.ts'
-import { Load } from './load.ts'
+import { grpcSender, javaSender, Load, nodeSender } from './load.ts'
 import { until } from './machines.ts'
 
 const ROCKETMQ = '5.5.1'
 const only = new RegExp(process.argv[2] ?? '')
 const MIGRATION = 'a DLedger group is adopted'
 const LIFE = 'a new cluster is changed, upgraded and recovered'
-if (!isInside()) {
-  if (only.test(MIGRATION)) await resolveClassPath(ROCKETMQ)
-  process.exit(await runWithArchive())
-}
+const classPath = await resolveClassPath(ROCKETMQ)
+if ('reason' in classPath) throw new Error(classPath.reason)
+if (!isInside()) process.exit(await runWithArchive())
 const { default: t } = await import('tap')
 const LONG = { timeout: 3_600_000 }
 t.setTimeout(LONG.timeout)
@@ -70,8 +69,8 @@ if (only.test(MIGRATION))
     const printed = await run(production.block('--adopt'))
     const commands = printed.match(/mqadmin migrate .*/g)!
     await until('RocketMQ', () => run('mqadmin updateTopic -c DefaultCluster -t Orders'))
-    const load = new Load({ nameServers: NAME_SERVER, ...ADMIN })
-    await load.start()
+    const access = { nameServers: NAME_SERVER, ...ADMIN }
+    const load = await Load.start([await nodeSender(access), javaSender(access, classPath.text, directory)])
     await load.flows()
     t.match(await run(commands.shift()!), 'broker-a')
     await cluster.install(members)
@@ -94,13 +93,17 @@ if (only.test(LIFE))
   t.test(LIFE, LONG, async t => {
     await cluster.setUp({ '-d prod': '-d prod --with proxy' })
     await run(`echo of-shop >shop-password.txt\n${production.block('createUser')}`)
-    const load = new Load({
+    const access = {
       nameServers: '10.0.0.11:9876;10.0.0.12:9876',
-      tls: { trustCertPath: `${workstation.root}/home/prod/clients-ca.pem` },
+      trustCertPath: `${workstation.root}/home/prod/clients-ca.pem`,
       accessKey: 'shop',
       secretKey: 'of-shop'
-    })
-    await load.start()
+    }
+    const load = await Load.start([
+      await nodeSender(access),
+      javaSender(access, classPath.text, directory),
+      grpcSender(access, ['10.0.0.11:8081', '10.0.0.12:8081'])
+    ])
 
     step(t, 'a wrong value stops the loop before anything changes', load, async t => {
       await addSetting('flushDiskType=SYNC')

@@ -60,3 +60,17 @@ for (const name of names)
     }
     t.strictSame((await initCluster(platform, { directory })).written, [])
   })
+
+for (const name of names)
+  t.test(`${name}: a rotation and a second group reach every line`, async t => {
+    const directory = join(unpacked(name.replace('.tgz', '')), 'prod')
+    const request = { directory, rotation: 'begin', groupCount: 2 } as const
+    const { layout, machines, warnings } = await initCluster(platform, request)
+    t.strictSame(warnings, [])
+    t.ok(layout.serverPasswords?.['proxy-1'], 'each server has its own account')
+    for (const machine of machines)
+      for (const [path, text] of machineFiles(layout, machine, '')) {
+        const written = readFileSync(join(directory, machine.folder, path), 'utf8')
+        t.strictSame(settingsIn(written), settingsIn(text), path)
+      }
+  })
