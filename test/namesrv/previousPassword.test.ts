@@ -2,7 +2,13 @@
 /** The brokers' password changes while brokers and name servers restart in any order. */
 import t, { type Test } from 'tap'
 import { silentLogger } from '../../src/platform/index.ts'
-import { initialUsers, RequestCode, ResponseCode, request, signed } from '../../src/protocol/index.ts'
+import {
+  initialUsers,
+  RequestCode,
+  ResponseCode,
+  request,
+  signed
+} from '../../src/protocol/index.ts'
 import { RemotingClient } from '../../src/remoting/index.ts'
 import { eventually, newDirectory, platform, startBroker, TIMEOUT_MS } from '../broker/helpers.ts'
 import { startNameServer } from './helpers.ts'
@@ -13,7 +19,10 @@ const inner = (fields: object) => ({
 const BOTH = { secretKey: 'the new password', previous: 'the old password' }
 
 async function nameServer(t: Test, fields: object) {
-  const { server } = await startNameServer(t, { directory: newDirectory(), settings: inner(fields) })
+  const { server } = await startNameServer(t, {
+    directory: newDirectory(),
+    settings: inner(fields)
+  })
   const namesrvAddr = `127.0.0.1:${server.port}`
   const client = new RemotingClient({ ...platform, logger: silentLogger })
   t.teardown(() => client.close())
@@ -42,6 +51,9 @@ t.test('a name server accepts the previous password until it expires', async t =
     t.equal(await codeOf(RequestCode.PUT_KV_CONFIG, entry, BOTH.secretKey), ResponseCode.SUCCESS)
   }
   const problems: string[] = []
-  initialUsers({ initAuthenticationUser: '', ...inner({ ...BOTH, previousValidUntil: 'soon' }) }, problems)
+  initialUsers(
+    { initAuthenticationUser: '', ...inner({ ...BOTH, previousValidUntil: 'soon' }) },
+    problems
+  )
   t.match(problems, [/write previousValidUntil like/])
 })

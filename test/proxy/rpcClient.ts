@@ -69,7 +69,13 @@ export class RpcClient {
    * `port` may be a whole address. `javaVersion`: as a Java client of that version. Clients share a
    * connection unless `isAlone`.
    */
-  constructor(port: number | string, id: string, javaVersion: string = '', isAlone = false, ca?: Buffer) {
+  constructor(
+    port: number | string,
+    id: string,
+    javaVersion: string = '',
+    isAlone = false,
+    ca?: Buffer
+  ) {
     this.id = id
     this.#headers = new Metadata()
     if (javaVersion !== '') {

@@ -70,7 +70,10 @@ if (only.test(MIGRATION))
     const commands = printed.match(/mqadmin migrate .*/g)!
     await until('RocketMQ', () => run('mqadmin updateTopic -c DefaultCluster -t Orders'))
     const access = { nameServers: NAME_SERVER, ...ADMIN }
-    const load = await Load.start([await nodeSender(access), javaSender(access, classPath.text, directory)])
+    const load = await Load.start([
+      await nodeSender(access),
+      javaSender(access, classPath.text, directory)
+    ])
     await load.flows()
     t.match(await run(commands.shift()!), 'broker-a')
     await cluster.install(members)

@@ -16,7 +16,7 @@ const TIMEOUT_MS = 20_000
 /** The tests shorten the brokers' grace period, so clients must learn new routes sooner. */
 const ROUTE_POLL_MS = 1_000
 
-export interface Access extends Credentials {
+export interface Access extends Pick<Credentials, 'accessKey' | 'secretKey'> {
   readonly nameServers: string
   /** The file of the authority; missing for plaintext. */
   readonly trustCertPath?: string
@@ -39,7 +39,11 @@ export async function nodeSender({ trustCertPath, ...access }: Access): Promise<
     routePollIntervalMs: ROUTE_POLL_MS
   })
   await producer.start()
-  return { name: 'node', send: body => producer.send({ topic: 'Orders', body }), close: () => producer.close() }
+  return {
+    name: 'node',
+    send: body => producer.send({ topic: 'Orders', body }),
+    close: () => producer.close()
+  }
 }
 
 /** Tries the proxies in turn, as the gRPC client for Java does with a list of endpoints. */
@@ -51,11 +55,15 @@ export function grpcSender(access: Access, proxies: readonly string[]): Sender {
     client.sign(access.accessKey, access.secretKey)
     const systemProperties = { messageId: body.replace(/\W/g, '') }
     const messages = [{ topic: { name: 'Orders' }, body: Buffer.from(body), systemProperties }]
-    const { status } = await client.call('SendMessage', { messages }, TIMEOUT_MS).finally(() => client.close())
+    const { status } = await client
+      .call('SendMessage', { messages }, TIMEOUT_MS)
+      .finally(() => client.close())
     if (status?.code !== Code.OK) throw new Error(status?.message)
   }
   const send = (body: string, [address, ...others] = proxies): Promise<void> =>
-    sendAt(address!, body).catch(error => (others.length > 0 ? send(body, others) : Promise.reject(error)))
+    sendAt(address!, body).catch(error =>
+      others.length > 0 ? send(body, others) : Promise.reject(error)
+    )
   return { name: 'grpc', send, close: () => {} }
 }
 
@@ -87,7 +95,11 @@ export function javaSender(access: Access, classPath: string, directory: string)
       }
     }`
   )
-  const tls = ['test.mode.enable=false', 'client.authServer=true', `client.trustCertPath=${trustCertPath}`]
+  const tls = [
+    'test.mode.enable=false',
+    'client.authServer=true',
+    `client.trustCertPath=${trustCertPath}`
+  ]
   const options = [
     ...['-Xmx128m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', `-Duser.home=${directory}`],
     ...(trustCertPath === undefined ? [] : tls.map(option => `-Dtls.${option}`))
@@ -99,7 +111,8 @@ export function javaSender(access: Access, classPath: string, directory: string)
   const send = async (body: string): Promise<void> => {
     java.stdin.write(`${body}\n`)
     for (let line = await lines.next(); line.value !== 'RESULT ok'; line = await lines.next())
-      if (line.done || line.value.startsWith('RESULT')) throw new Error(line.value ?? 'Java has ended')
+      if (line.done || line.value.startsWith('RESULT'))
+        throw new Error(line.value ?? 'Java has ended')
   }
   return { name: 'java', send, close: () => java.stdin.end() }
 }
