@@ -226,7 +226,7 @@ for name in $active; do ! among "$name" "$restarted $retired" || stopping="$stop
 if [ -n "$folder" ] && [ ! -d "$previous" ] && [ -z "$(member "$conf/broker.conf" 2>/dev/null)" ]; then stopping=; fi
 if [ -n "$stopping" ] && [ -z "$isForced" ]; then
   # shellcheck disable=SC2086 # several names in one variable
-  check turn $stopping || fail "Resolve that first (see mqadmin check), or add --force to accept an outage."
+  check mayStop $stopping || fail "Resolve that first (see mqadmin check), or add --force to accept an outage."
 fi
 
 # Running servers keep using the folder of their version.

@@ -5,7 +5,7 @@
  */
 import process from 'node:process'
 import { reasonOf } from '../platform/index.ts'
-import { awaitReadiness, awaitTurn } from './install/restart.ts'
+import { awaitReadiness, awaitMayStop } from './install/restart.ts'
 import { openMachine, readServices } from './install/services.ts'
 import { main } from './startup/lifetime.ts'
 
@@ -18,7 +18,7 @@ await main(async () => {
   try {
     const machine = await openMachine(home)
     const services = await readServices(machine, files)
-    if (step === 'turn') await awaitTurn(machine, services, waitMs)
+    if (step === 'mayStop') await awaitMayStop(machine, services, waitMs)
     else if (step === 'ready' || step === 'readyWithRoutes') {
       if (!(await awaitReadiness(machine, services, waitMs, step === 'readyWithRoutes')))
         process.exitCode = GROUP_IS_INCOMPLETE

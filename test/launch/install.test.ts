@@ -105,7 +105,7 @@ t.test('a folder with which a service would not start installs nothing', async t
   const mistakes: [name: string, change: (text: string) => string, error: RegExp][] = [
     ['broker.conf', text => `${text}flushDiskType=SYNC\n`, /^broker\.conf: .*flushDiskType/s],
     ['namesrv.conf', text => `${text}listenPort=many\n`, /^namesrv\.conf: .*listenPort/s],
-    ['rmq-proxy.json', text => text.replace('8081', '8081,'), /^rmq-proxy\.json/],
+    ['rmq-proxy.json', text => text.replace('8081', '70000'), /^rmq-proxy\.json/],
     ['mqtt.conf', text => `${text}mqttPort=70000\n`, /^mqtt\.conf: .*mqttPort/s],
     ['amqp.conf', text => `${text}amqpPort=-1\n`, /^amqp\.conf: .*amqpPort/s],
     ['console.properties', text => `${text}server.port=x\n`, /^console\.properties/],

@@ -28,7 +28,7 @@ export const raftMayStop = command({
   example: '-c RaftCluster -i n1 -w 60',
   options: OPTIONS,
   failureStatus: UNKNOWN,
-  run: (context, options) => answer(context, options, mayStop),
+  run: (context, options) => ask(context, options, mayStop),
   text: verdictText
 })
 
@@ -39,11 +39,11 @@ export const raftCaughtUp = command({
   example: '-c RaftCluster -i n1 -w 60',
   options: OPTIONS,
   failureStatus: UNKNOWN,
-  run: (context, options) => answer(context, options, hasCaughtUp),
+  run: (context, options) => ask(context, options, hasCaughtUp),
   text: verdictText
 })
 
-async function* answer(
+async function* ask(
   context: CommandContext,
   { nodeId, wait, ...target }: Values<typeof OPTIONS>,
   decide: (view: GroupView, id: string) => Verdict
@@ -51,16 +51,16 @@ async function* answer(
   if (nodeId === null && target.brokerAddr === null) throw new UsageError('-c needs -i')
   if (wait < 0) throw new UsageError('-w must not be negative')
   const address = await groupNode(context, target)
-  let isAnswered = false
+  let hasResponded = false
   const { isYes, reason } = await awaitYes(context.platform.clock, wait * 1_000, async () => {
     const view = await viewOfGroup(context.admin, [address])
     const [first] = view.statuses.values()
-    isAnswered = first !== undefined
+    hasResponded = first !== undefined
     if (first === undefined) return { isYes: false, reason: view.failures.join('; ') }
     const listed = first.members.find(({ brokerAddr }) => brokerAddr === address)
     return decide(view, nodeId ?? listed?.id ?? first.selfId)
   })
-  if (!isAnswered) throw new CommandError(reason)
+  if (!hasResponded) throw new CommandError(reason)
   context.status = isYes ? 0 : NO
   yield { yes: isYes, reason }
 }

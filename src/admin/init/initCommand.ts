@@ -91,7 +91,7 @@ export const init = command({
             `the context ${name} exists: choose another directory, or remove it with mqadmin context ${name} -d`
           )
       })
-    const wanted = options.revokeOld ? 'revoke' : 'begin'
+    const requested = options.revokeOld ? 'revoke' : 'begin'
     const changesSecrets = options.rotate || options.revokeOld
     if (changesSecrets && old === null)
       throw new CommandError(`${directory} has no cluster yet, whose secrets could change`)
@@ -100,7 +100,7 @@ export const init = command({
           context,
           (isOwnContext ? known : null) ?? accessOf(old!, directory),
           old!,
-          wanted,
+          requested,
           write
         )
       : await write()
@@ -168,7 +168,7 @@ async function rotate(
   { io, invocation }: CommandContext,
   cluster: NamedCluster,
   old: Layout,
-  wanted: 'begin' | 'revoke',
+  requested: 'begin' | 'revoke',
   write: (step: InitRequest['rotation']) => Promise<InitResult>
 ): Promise<InitResult> {
   const own = new CommandContext(
@@ -176,7 +176,7 @@ async function rotate(
     { ...invocation, nameServers: cluster.nameServers, credentials: accountOf(cluster) ?? {} }
   )
   try {
-    const result = await write(await nextStep(own, old, wanted))
+    const result = await write(await nextStep(own, old, requested))
     await applyPasswords(own, result.layout).catch((error: unknown) => {
       const reason = `the folders are written, but not all brokers have the change: ${reasonOf(error)}`
       throw new CommandError(`${reason}. Run this command again before you install them`, {

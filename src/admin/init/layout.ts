@@ -61,9 +61,9 @@ export interface Layout {
   readonly formerKeys?: readonly string[] | undefined
   /** The secrets that the last rotation has replaced, until they are revoked. */
   readonly previous?: PreviousSecrets | undefined
-  /** The addresses of members that are installed with the folder of another member on their host. */
+  /** The addresses of members whose files are in the folder of another member on their host. */
   readonly guests?: readonly string[] | undefined
-  /** The groups that were restored from a backup. Their members join the first one by themselves. */
+  /** The groups that were restored from a backup. Members join the first one by themselves. */
   readonly recovered?: readonly string[] | undefined
   /** Name servers that this directory does not describe, as `host:port`. */
   readonly otherNameServers?: readonly string[] | undefined

@@ -146,7 +146,7 @@ export function guestsOf(old: Placement, groups: Groups): string[] {
   return guests
 }
 
-/** @throws CommandError if two members would share a port or files, or could not reach each other. */
+/** @throws CommandError if two members would share ports or files, or cannot reach each other. */
 export function checkMachines(machines: readonly Machine[]): void {
   const local = machines.filter(({ host }) => isLoopback(host))
   if (local.length > 0 && local.length < machines.length)

@@ -13,7 +13,7 @@ import { hasUsers, OVERLAP_SECONDS, type RotationStep } from './secrets.ts'
 export async function nextStep(
   { admin }: CommandContext,
   layout: Layout,
-  wanted: 'begin' | 'revoke'
+  requested: 'begin' | 'revoke'
 ): Promise<RotationStep> {
   const outdated: string[] = []
   for (const machine of machinesOf(layout)) {
@@ -21,8 +21,8 @@ export async function nextStep(
     // Each rotation adds a key, so their number tells whether the machine has the last one.
     if (keyIds.length < keysOf(layout).length) outdated.push(machine.folder)
   }
-  if (layout.previous === undefined || outdated.length === 0) return wanted
-  if (wanted === 'begin') return 'resume'
+  if (layout.previous === undefined || outdated.length === 0) return requested
+  if (requested === 'begin') return 'resume'
   throw new CommandError(
     `${[...new Set(outdated)].join(', ')} still use the old secrets: install them first`
   )

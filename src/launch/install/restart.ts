@@ -1,4 +1,4 @@
-/** Waits before and after the restart of a machine's services, so that the cluster keeps serving. */
+/** Waits before and after a machine's services restart, so that the cluster keeps serving. */
 import {
   awaitYes,
   type GroupView,
@@ -24,7 +24,7 @@ const NO_NAME_SERVERS = ['127.0.0.1:9876']
  * Resolves when all of these running services may stop.
  * @throws Error if one may not after `waitMs`.
  */
-export async function awaitTurn(
+export async function awaitMayStop(
   machine: ThisMachine,
   services: readonly Service[],
   waitMs: number
