@@ -24,7 +24,9 @@ export function isAboutServers(condition: string): boolean {
 }
 
 /** A server in the worst state that any broker group has for it. */
-export interface ServerStatus extends Omit<ExpectedServer, 'sinceMs'> {
+export interface ServerStatus extends Pick<ExpectedServer, 'name' | 'state'> {
+  /** The account with which it signs; null if it has none. */
+  readonly account: string | null
   /** Time of the last change of the state, ms since 1970; null if it is unknown. */
   readonly sinceMs: number | null
   /** The broker groups that have it in this state. */
@@ -51,7 +53,7 @@ export async function serversOf(
   return Array.from(byName.values(), views => {
     const { name, account, state, sinceMs } = views.toSorted((a, b) => rank(b) - rank(a))[0]!
     const agreeing = views.filter(view => view.state === state).map(({ group }) => group)
-    return { name, account, state, sinceMs: sinceMs || null, groups: agreeing }
+    return { name, account: account || null, state, sinceMs: sinceMs || null, groups: agreeing }
   }).sort((a, b) => compareText(a.name, b.name))
 }
 
@@ -68,7 +70,7 @@ export const listServers = command({
   },
   head: SERVERS.head,
   text: ({ name, account, state, sinceMs, groups }) =>
-    SERVERS.row(name, account || '-', state, timeOr(sinceMs, '-'), groups.join())
+    SERVERS.row(name, account ?? '-', state, timeOr(sinceMs, '-'), groups.join())
 })
 
 export const retireServer = command({

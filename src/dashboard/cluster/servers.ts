@@ -12,7 +12,7 @@ import { actionLink, noWrap, table, time, UNKNOWN } from '../views/html.ts'
 
 export const serverRow = z.object({
   name: z.string().describe('kind and address, such as proxy@10.0.0.11:8081'),
-  account: z.string().describe('the account with which it signs; empty if it has none'),
+  account: z.string().nullable().describe('the account with which it signs; null if it has none'),
   state: z.string().describe(`the worst that a broker group has: ${SERVER_STATES.join(', ')}`),
   sinceMs: z.number().nullable().describe('time of the last change of the state, ms since 1970'),
   groups: z.array(z.string()).describe('the broker groups that have it in this state')
@@ -40,7 +40,7 @@ export function serverTable(servers: readonly ServerRow[], view: View): Html | s
   return table(view, { title: 'Servers', rows: servers, empty: 'No proxies.' }, [
     { title: 'Server', of: ({ name }) => noWrap(name) },
     { title: 'State', of: stateOf },
-    { title: 'Account', of: ({ account }) => account || UNKNOWN },
+    { title: 'Account', of: ({ account }) => account ?? UNKNOWN },
     { title: 'Since', of: ({ sinceMs }) => time(sinceMs) },
     ...(mayRetire ? [{ title: 'Actions' as const, of: retireLink }] : [])
   ])
