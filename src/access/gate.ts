@@ -105,7 +105,8 @@ export class AccessGate {
     const rejection = this.#signerRejection(request, origin, proof, rules)
     if (rejection !== null || !this.isOn || userNamedIn(request) === '') return rejection
     const rule = rules.get(request.code)
-    if (rule === undefined || rule.cleansUp === true || !isForMessages(rule.actions)) return null
+    if (rule === undefined || !isForMessages(rule.actions)) return null
+    if (rule.cleansUp === true || rule.showsProgress === true) return null
     let needs: readonly AccessRequirement[]
     try {
       needs = needsOf(request, rules, this.#o.cluster)

@@ -70,6 +70,7 @@ import * as jobs from './messages/jobCommands.ts'
 import * as messages from './messages/messageQueries.ts'
 import * as prints from './messages/printCommands.ts'
 import * as remedies from './messages/remedyCommands.ts'
+import { replayMessages } from './messages/replayCommand.ts'
 import { resendDeadLetters } from './messages/resendCommand.ts'
 import { sendMessage } from './messages/sendCommand.ts'
 import { queryMsgTraceById } from './messages/traceCommand.ts'
@@ -147,7 +148,8 @@ const SECTIONS: Sections = {
     prints.printMsg,
     prints.printMsgByQueue,
     statistics.queryCq,
-    copyMessages
+    copyMessages,
+    replayMessages
   ],
   'Failed, stuck and scheduled messages': [
     resendDeadLetters,

@@ -56,6 +56,7 @@ export async function commandLines(t: Test) {
     queryMsgById -i ${offsetMessageId} -g billing -d ${consumer.clientId}; queryMsgTraceById
     printMsg; printMsg -t Orders -d false; consumeMessage; printMsgByQueue; queryCq; sendMessage
     sendMessage -t TopicTest -p one --count 2; checkMsgSendRT; sendMsgStatus; clusterRT; copyMessages
+    replayMessages
     listRepeatingJobs; abandonedTransactions; updateTopic; deleteTopic
     clusterList; clusterList -m; brokerStatus; getBrokerConfig; getBrokerConfig -c C; updateBrokerConfig
     getNamesrvConfig; updateKvConfig; updateNamesrvConfig; deleteKvConfig; wipeWritePerm; addWritePerm

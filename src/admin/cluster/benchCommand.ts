@@ -1,14 +1,18 @@
 import { type MessageQueue, subscribeQueues } from '../../client/index.ts'
+import { isFailoverError, withFailoverRetries } from '../../client/parts.ts'
 import { createHistogram, type Histogram, reasonOf } from '../../platform/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
 import { integer, integerOr, value } from '../cli/options.ts'
 import { table } from '../text/format.ts'
+import { Tally } from './tally.ts'
 
 const SECONDS = 10
 const BYTES = 1024
 const DEFAULT_IN_FLIGHT = 256
 const PULL_MESSAGES = 32
+/** Time for which reads wait for a new leader, ms. */
+const FAILOVER_MS = 30_000
 const MIB = 1024 * 1024
 const NS_PER_MS = 1_000_000
 
@@ -20,7 +24,8 @@ const RATES = table(
 
 export const bench = command({
   name: 'bench',
-  description: 'Measure the send and consume throughput and latency of a topic',
+  description:
+    'Measure the send and consume throughput and latency of a topic, and check that no message is lost',
   example: '-s 100 -d 5',
   options: {
     topic: value('t', 'topic to send to; its consumers get these messages (default: a new one)'),
@@ -77,8 +82,18 @@ async function* measure(context: CommandContext, load: Load) {
   const { admin } = context
   const queues = subscribeQueues(await admin.route(load.topic))
   const startOffsets = await Promise.all(queues.map(queue => admin.messages.maxOffset(queue)))
-  yield ratesOf('send', await measureSends(context, load), load.bytes)
-  yield ratesOf('consume', await measureReads(context, queues, startOffsets), load.bytes)
+  const tally = new Tally()
+  yield ratesOf('send', await measureSends(context, load, tally), load.bytes)
+  yield ratesOf('consume', await measureReads(context, queues, startOffsets, tally), load.bytes)
+  const { acknowledged, failed, lost, duplicates } = tally
+  context.note(
+    'Acknowledged: %d, lost: %d, duplicates: %d, failed sends: %d%n',
+    acknowledged,
+    lost,
+    duplicates,
+    failed
+  )
+  if (lost > 0) throw new CommandError(`${lost} acknowledged messages could not be read back`)
 }
 
 interface Measured {
@@ -103,7 +118,8 @@ function ratesOf(test: 'send' | 'consume', { count, tookMs, latencies }: Measure
 
 async function measureSends(
   context: CommandContext,
-  { topic, seconds, open, bytes }: Load
+  { topic, seconds, open, bytes }: Load,
+  tally: Tally
 ): Promise<Measured> {
   const { clock } = context.platform
   const body = Buffer.alloc(bytes, 'x')
@@ -115,10 +131,16 @@ async function measureSends(
   const endMs = beganMs + seconds * 1_000
   const sendLoop = async (): Promise<void> => {
     for (let nowMs = clock.monotonicMs(); nowMs < endMs; ) {
-      await producer.send({ topic, body })
-      const thenMs = clock.monotonicMs()
-      latencies.record(nanosecondsOf(thenMs - nowMs))
-      nowMs = thenMs
+      const flag = tally.next()
+      try {
+        await producer.send({ topic, body, flag })
+        tally.acknowledge(flag)
+        latencies.record(nanosecondsOf(clock.monotonicMs() - nowMs))
+      } catch (error) {
+        if (!isFailoverError(error)) throw error
+        tally.failed++
+      }
+      nowMs = clock.monotonicMs()
       context.progress('sending', nowMs - beganMs, endMs - beganMs)
     }
   }
@@ -130,20 +152,28 @@ async function measureSends(
 async function measureReads(
   context: CommandContext,
   queues: readonly MessageQueue[],
-  startOffsets: readonly number[]
+  startOffsets: readonly number[],
+  tally: Tally
 ): Promise<Measured> {
   const { messages } = context.admin
   const { clock } = context.platform
   const latencies = createHistogram()
-  const ends = await Promise.all(queues.map(queue => messages.maxOffset(queue)))
+  const atLeader = <T>({ topic }: MessageQueue, call: () => Promise<T>): Promise<T> =>
+    withFailoverRetries(context.admin.requester, topic, FAILOVER_MS, call)
+  const ends = await Promise.all(
+    queues.map(queue => atLeader(queue, () => messages.maxOffset(queue)))
+  )
   const beganMs = clock.monotonicMs()
   let count = 0
   const readAll = async (queue: MessageQueue, at: number): Promise<void> => {
     for (let offset = startOffsets[at]!; offset < ends[at]!; ) {
       const requestedMs = clock.monotonicMs()
-      const result = await messages.pull(queue, offset, { maxMessages: PULL_MESSAGES })
+      const result = await atLeader(queue, () =>
+        messages.pull(queue, offset, { maxMessages: PULL_MESSAGES })
+      )
       latencies.record(nanosecondsOf(clock.monotonicMs() - requestedMs))
       count += result.messages.length
+      for (const { flag } of result.messages) tally.read(flag)
       if (result.nextOffset <= offset) return
       offset = result.nextOffset
     }

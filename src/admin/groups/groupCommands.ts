@@ -10,12 +10,13 @@ import {
   GROUP_FIELDS,
   GroupRetryPolicy,
   languageName,
+  ResponseCode,
   retryTopic,
   tryParseJson,
   versionName
 } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
-import { CommandError, UsageError } from '../cli/errors.ts'
+import { CommandError, nullOn, UsageError } from '../cli/errors.ts'
 import { boolean, booleanOr, integer, required, TARGET, value } from '../cli/options.ts'
 import { atEach, fromAny, fromEach, type WithAdmin } from '../cli/reach.ts'
 import { fieldsText, format, table, textOf } from '../text/format.ts'
@@ -199,7 +200,9 @@ export async function groupBrokers(context: WithAdmin, group: string): Promise<r
   const groups = await admin.nameServers.clusterBrokers(null)
   const addresses = groups.flatMap(each => anyAddress(each) ?? [])
   await fromEach(context, addresses, async address => {
-    if ((await admin.topics.groups(address)).has(group)) found.push(address)
+    // A team may ask about its own group, but may not list all groups.
+    const known = await admin.topics.groups(address).catch(nullOn(ResponseCode.NO_PERMISSION))
+    if (known?.has(group) !== false) found.push(address)
   })
   if (found.length === 0) throw new CommandError(`there is no consumer group ${group}`)
   return found

@@ -56,7 +56,8 @@ export const resetOffsetByTime = command({
     offset: value('o', 'with -q: to this offset, whatever the time is', integer),
     // A flag with another meaning in 4.9.
     cluster: { ...ROUTE.cluster, takesValue: 'optional' },
-    cplus: flag('', 'ignored')
+    cplus: flag('', 'ignored'),
+    dryRun: flag('', 'only show the present and the new offsets')
   },
   routedBy: ({ topic, cluster, broker }) => (broker === null ? (cluster ?? topic) : undefined),
   async *run(context, options): AsyncGenerator<NewOffset> {
@@ -70,6 +71,10 @@ export const resetOffsetByTime = command({
     if (queueId === null) {
       if (options.offset !== null) throw new UsageError('-o needs -q')
       const brokers = address === null ? await admin.topicBrokers(cluster ?? topic) : [address]
+      if (options.dryRun) {
+        context.note('Dry run: no offset is changed.%n')
+        return yield* atEach(context, brokers, at => plannedOffsets(context, reset, at))
+      }
       const headline = `[${group}], topic[${topic}], force[${reset.isForce}], ${times}`
       return yield* resetOffsets(context, reset, brokers, name =>
         context.note('rollback consumer offset by specified %s%s%n', name, headline)
@@ -86,11 +91,13 @@ export const resetOffsetByTime = command({
     context.note('start reset consumer offset by specified, %s%n', headline)
     const offset =
       options.offset ?? (await offsetAt(context, { topic, brokerName, queueId }, timestamp))
-    await admin.offsets.reset(address, { ...reset, queueId, offset })
+    if (!options.dryRun) await admin.offsets.reset(address, { ...reset, queueId, offset })
     yield { brokerName, queueId, offset, before: null }
   },
-  text: (row, { queue }, index) =>
-    queue === null ? newOffsetText(row, index) : `reset consumer offset to ${row.offset}\n`
+  text: (row, { queue, dryRun }, index) =>
+    queue === null
+      ? newOffsetText(row, index)
+      : `${dryRun ? 'would ' : ''}reset consumer offset to ${row.offset}\n`
 })
 
 function offsetAt(
@@ -147,13 +154,22 @@ async function* resetOffsets(
 }
 
 async function* resetOffline(context: CommandContext, reset: Reset, address: string) {
+  const { group, topic } = reset
+  for await (const planned of plannedOffsets(context, reset, address)) {
+    const { brokerName, queueId, offset } = planned
+    await context.admin.offsets.set(address, group, { topic, brokerName, queueId }, offset)
+    yield planned
+  }
+}
+
+/** Yields the offsets that a reset would set at one broker, with the present ones. */
+async function* plannedOffsets(context: CommandContext, reset: Reset, address: string) {
   const { offsets } = context.admin
   const stats = await offsets.consumeStats(address, reset.group, reset.topic)
   const known = await offsetsOrDefaults(context, reset, address, stats.offsetTable)
   for (const [queue, { brokerOffset, consumerOffset }] of javaQueueOrder(known, ([each]) => each)) {
     const timestampOffset = await offsetAt(context, queue, reset.timestamp)
     const offset = reset.isForce ? timestampOffset : Math.min(timestampOffset, consumerOffset)
-    await offsets.set(address, reset.group, queue, offset)
     const before = { brokerOffset, consumerOffset, timestampOffset }
     yield { brokerName: queue.brokerName, queueId: queue.queueId, offset, before }
   }

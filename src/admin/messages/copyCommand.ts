@@ -33,7 +33,7 @@ export const copyMessages = command({
     // Messages of one queue stay together, in their order.
     const send = (message: ReceivedMessage): Promise<unknown> =>
       sendCopy(producer, message, { selectQueue: all => all[message.queue.queueId % all.length]! })
-    const messages = inStoredOrder(queues, queue => messagesOf(context, queue, options))
+    const messages = selectedMessages(context, queues, options)
     yield { copied: await sendEach(messages, send) }
   },
   text: ({ copied }) => `Messages copied: ${copied}\n`
@@ -43,10 +43,12 @@ export const copyMessages = command({
  * Yields the messages of all queues, those of one broker group in the order of its log: a key or a
  * lite topic may have messages in several queues.
  */
-async function* inStoredOrder(
+export async function* selectedMessages(
+  context: CommandContext,
   queues: readonly MessageQueue[],
-  read: (queue: MessageQueue) => AsyncGenerator<ReceivedMessage, void>
+  selection: Values<typeof SELECTION>
 ): AsyncGenerator<ReceivedMessage, void> {
+  const read = (queue: MessageQueue) => messagesOf(context, queue, selection)
   for (const ofBroker of groupBy(queues, queue => queue.brokerName).values())
     yield* mergeSorted(ofBroker.map(read), message => message.commitLogOffset)
 }

@@ -72,6 +72,8 @@ export interface Rule<Name extends string = string, Input extends unknown[] = [R
   readonly replies?: true
   /** Whether a server may send it for a user who has lost the permission, to end its work. */
   readonly cleansUp?: true
+  /** Whether it only reports progress, so that the console shows it whatever its user may read. */
+  readonly showsProgress?: true
   /** Whether not even an account is needed. */
   readonly open?: true
   /**

@@ -2,7 +2,7 @@
 import * as bodies from '../../bodies/index.ts'
 import { define } from '../define.ts'
 import { decimal, flag, int, long, optInt, optLong, optText, text } from '../fields.ts'
-import { consuming, GET, type Named, PUB, READ, SUB, UPDATE } from '../permission.ts'
+import { consuming, type Named, PUB, READ, SUB, UPDATE } from '../permission.ts'
 
 const ofTopic = { consumerGroup: text, topic: text }
 const ofQueue = { ...ofTopic, queueId: int }
@@ -250,7 +250,7 @@ export const consumeRequests = {
   GET_KEY_PROGRESS: define(710_040, ['leader', 'reads', 'errorCode', 'repeatable'], {
     fields: { ...ofTopic, key: optText, limit: optInt },
     responseBody: bodies.KeyProgress,
-    permission: { ...consuming, actions: GET }
+    permission: { ...consuming, actions: READ, showsProgress: true }
   }),
   /** `action` is SKIP, RETRY, or REWIND with a `timestamp`. */
   CHANGE_KEY: define(710_041, ['leader', 'writes', 'errorCode'], {

@@ -77,7 +77,8 @@ export const offsetRequests = {
     fields: { consumerGroup: text, topic: optText, topicList: optText },
     responseBody: bodies.ConsumeStats,
     permission: {
-      actions: GET,
+      actions: READ,
+      showsProgress: true,
       topic: 'topic?',
       group: 'consumerGroup',
       text: 'topics in `topicList`',
