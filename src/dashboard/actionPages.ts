@@ -59,7 +59,7 @@ export class ActionPages {
       const error = parsed.error.issues.map(issue => `${issue.path.join('.')}: ${issue.message}`)
       return context.json({ error: input === null ? 'Send JSON' : error.join('; ') }, 400)
     }
-    this.#forgetCached()
+    this.#clearCachedSettings()
     if (this.#view.query.of('preview') !== '')
       return context.json(await this.#runner.preview(action, parsed.data, scope))
     const { name } = context.get('viewer')
@@ -74,7 +74,7 @@ export class ActionPages {
     const input = fields.map(name => [name, query.of(name)] as const)
     const sent = new Map(input.filter(([, value]) => value !== ''))
     if (this.#action.isComplete) return this.submit(sent, null)
-    this.#forgetCached()
+    this.#clearCachedSettings()
     const present = await this.#action.present?.(this.#scope.source, query)
     const shown = present === undefined ? undefined : JSON.stringify(present)
     return this.#form({ ...Object.fromEntries(sent), ...present }, [], shown)
@@ -114,7 +114,7 @@ export class ActionPages {
             `${labelOf(action.fields, translate, String(path[0]))}: ${valueText(message, translate)}`
         )
       )
-    this.#forgetCached()
+    this.#clearCachedSettings()
     const query: PageQuery = { of: name => sent.get(name) ?? view.query.of(name) }
     let before = await this.#before(query)
     const hasChanged = sent.has(BEFORE) ? sent.get(BEFORE) !== before : await this.#isStale(sent)
@@ -161,7 +161,7 @@ export class ActionPages {
   }
 
   /** Cached settings would hide a change that another tool has just made. */
-  #forgetCached(): void {
+  #clearCachedSettings(): void {
     if (this.#action.present !== undefined) this.#scope.source.clearCache()
   }
 

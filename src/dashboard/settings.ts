@@ -41,7 +41,7 @@ export interface Kind<S extends object, Config> {
   /** Returns the side effects of a change. */
   readonly warnings?: (before: Located<Config>, named: Named<S>, translate: Translate) => string[]
   /** Whether a change must not create the object in the broker groups of a cluster that lack it. */
-  readonly staysInPlace?: boolean
+  readonly isPerBrokerGroup?: boolean
   /** Returns the `mqadmin` command that sets the named settings. */
   readonly command: (
     at: Location,
@@ -68,7 +68,7 @@ export function settingsActions<S extends object, Config>(
       const name = nameIn(input)
       const present = await located(source, name, input.place)
       const all = (await source.locations()).filter(at => isIn(input.place, at.cluster, at.broker))
-      if (!kind.staysInPlace || present.length === 0 || present.length === all.length)
+      if (!kind.isPerBrokerGroup || present.length === 0 || present.length === all.length)
         return [kind.command(await locationOptions(source, input.place), name, input, present[0])]
       const each = present.map(async before =>
         kind.command({ brokerAddr: await source.leaderOf(before.broker) }, name, input, before)

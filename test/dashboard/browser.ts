@@ -16,11 +16,11 @@ export async function launch(): Promise<Browser> {
 /** Opens a page in Chromium. At its end, the test fails if a page scrolled sideways or had an error. */
 export async function openPage(
   t: Test,
-  options: { locale?: string; width?: number } = {}
+  options: { locale?: string; width?: number; timezoneId?: string } = {}
 ): Promise<Page> {
-  const { locale = 'en-US', width = 1280 } = options
+  const { locale = 'en-US', width = 1280, ...more } = options
   const browser = await launch()
-  const page = await browser.newPage({ locale, viewport: { width, height: 900 } })
+  const page = await browser.newPage({ ...more, locale, viewport: { width, height: 900 } })
   // Not asserted at once: the last page may load while its test ends.
   const faults: string[] = []
   const checks: Promise<void>[] = []

@@ -228,8 +228,8 @@ export class TopicAdmin extends AdminPart {
   }
 
   /**
-   * UPDATE_AND_CREATE_SUBSCRIPTIONGROUP (200). Unlike `changeGroup`, it replaces all settings except
-   * the attributes: missing ones get RocketMQ's defaults.
+   * UPDATE_AND_CREATE_SUBSCRIPTIONGROUP (200). Unlike `changeGroup`, it replaces all settings
+   * except the attributes: missing ones get RocketMQ's defaults.
    * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
    *   `TIMEOUT` if it does not respond.
    */

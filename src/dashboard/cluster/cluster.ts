@@ -125,9 +125,7 @@ async function groupOf(
   }
 }
 
-/**
- * Only a leader knows the progress of the others, and only of those that have responded in its term.
- */
+/** Only a leader knows the others' progress, and only once they have responded in its term. */
 function entriesBehind(
   member: RaftStatus['members'][number],
   known: RaftStatus | null

@@ -140,7 +140,7 @@ function consumptionSwitch(name: string, title: Text, mayConsume: boolean): Acti
   })
 }
 
-/** Resolves to the clusters with a leader that has the group. Rejects with TextError if none has. */
+/** Resolves to the clusters whose leaders have the group. Rejects with TextError if none has. */
 async function clustersOf(source: ClusterSource, group: string): Promise<Set<string>> {
   const clusters = new Set<string>()
   const { silent, leaderless } = await source.unhealthy()

@@ -1,4 +1,4 @@
-/** Finds all messages of a topic that have a key, although a broker returns only the newest ones. */
+/** Finds all messages of a topic that have a key, although a broker returns only the newest. */
 import { nullOn } from '../../admin/index.ts'
 import type { ReceivedMessage } from '../../client/index.ts'
 import { ResponseCode } from '../../protocol/index.ts'

@@ -70,7 +70,7 @@ const [createTopic, changeTopic] = settingsActions<Settings, TopicConfig>({
   field: 'topic',
   fields: topicFields,
   newName: newNameField('Topic', topicProblem),
-  staysInPlace: true,
+  isPerBrokerGroup: true,
   create: { name: 'createTopic', title: 'Create topic' },
   change: { name: 'changeTopic', title: 'Change topic' },
   texts: { known: 'The topic {0} exists already', unknown: 'No topic {0}' },

@@ -46,7 +46,7 @@ export function wholeNumber(min: number, max: number): AttributeRule {
 
 /**
  * Returns the `present` settings with those of `requested` that `only` lists, and its attribute
- * changes. The leader merges them, because the tool may have read settings that are outdated by now.
+ * changes. The leader merges them, because the tool may have read settings that are now outdated.
  */
 export function withOnlyNamed<C extends { attributes: Map<string, string> }>(
   requested: C,

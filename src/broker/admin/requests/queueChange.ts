@@ -4,6 +4,7 @@
  */
 import { keepsOrder, topicKindOf } from '../../../protocol/index.ts'
 import { isStatic, type Store, type TopicSettings } from '../../../store/index.ts'
+import { openCount } from '../../features/consuming/consumption/index.ts'
 import { queueCount } from '../../metadata/topics/index.ts'
 
 /** The write queues that RocketMQ sends if the user names none, by the kind of request. */
@@ -65,7 +66,7 @@ function hasUnconsumed(
   return groups.some(
     group =>
       tables.consumerOffset(group, topic, queueId) < end ||
-      tables.pops.inFlight({ group, topic, queueId }) > 0
+      openCount(tables, { group, topic, queueId }) > 0
   )
 }
 
