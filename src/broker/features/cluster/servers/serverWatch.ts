@@ -28,7 +28,7 @@ const MISSING_SWEEPS = (3 * SERVER_REPORT_MS) / SWEEP_MS + 1
 /** Sweeps for which a denial counts. A denied server repeats its report within them. */
 const DENIAL_SWEEPS = (DENIED_REPORT_MS + 3 * SERVER_REPORT_MS) / SWEEP_MS
 /** Time after which a server that is probably gone on purpose leaves the list, ms. */
-const FORGOTTEN_MS = 24 * 3_600_000
+const EXPIRY_MS = 24 * 3_600_000
 const SERVERS_MAX = 1_000
 /** Anybody can cause a denial, so few are kept of servers that are not in the list. */
 const UNKNOWN_DENIED_MAX = 16
@@ -90,7 +90,7 @@ export class ServerWatch {
     if (known !== undefined) this.#contacts.set(name, contact)
     if (known?.state === 'up' && known.account === account && this.#writing.pending === 0) return
     await this.#writing.run(async () => {
-      if (this.#record(name) === undefined && !(await this.#makeRoomFor(name, account))) return
+      if (this.#record(name) === undefined && !(await this.#admit(name, account))) return
       this.#contacts.set(name, contact)
       await this.#set(name, account, 'up')
     })
@@ -153,7 +153,7 @@ export class ServerWatch {
     const hasStopped = state === 'stopping' || state === 'stopped'
     const next = deniedSweeps <= DENIAL_SWEEPS ? 'denied' : hasStopped ? 'stopped' : 'missing'
     if (next !== state) return await this.#set(name, account, next)
-    if (next === 'denied' || this.#nowMs() - sinceMs < FORGOTTEN_MS) return
+    if (next === 'denied' || this.#nowMs() - sinceMs < EXPIRY_MS) return
     if ((hasStopped && !this.#isConfigured(account)) || this.#hasRunningReplica(name, account))
       await this.#remove(name, 'gone for a day')
   }
@@ -163,7 +163,7 @@ export class ServerWatch {
    * yet joins again with its next report, so the number of replicas stays right. Resolves to false
    * if the list is full.
    */
-  async #makeRoomFor(name: string, account: string): Promise<boolean> {
+  async #admit(name: string, account: string): Promise<boolean> {
     const gone = this.#replicas(name, account).filter(other => !this.#isRunning(other))
     const replaced = gone.find(other => this.#record(other)?.state !== 'up') ?? gone[0]
     if (replaced !== undefined) await this.#remove(replaced, `replaced by ${name}`)
