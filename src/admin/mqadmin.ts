@@ -7,6 +7,7 @@ import * as auth from './access/authCommands.ts'
 import { raftCertificates } from './access/certificateCommand.ts'
 import * as quotas from './access/quotaCommands.ts'
 import { secretsStatus } from './access/secretsCommand.ts'
+import { apply, exportCommand } from './apply/applyCommands.ts'
 import { type Command, CommandContext, type Invocation } from './cli/command.ts'
 import { completion } from './cli/completion.ts'
 import {
@@ -178,6 +179,8 @@ const SECTIONS: Sections = {
   Settings: [
     init,
     contextCommand,
+    apply,
+    exportCommand,
     brokers.getBrokerConfig,
     brokers.updateBrokerConfig,
     nameServers.getNamesrvConfig,

@@ -15,20 +15,18 @@ export class Secret {
 }
 
 /**
- * A file argument of a command. It is kept in the console's directory until one with the same name
- * replaces it.
+ * A file argument that the command reads from standard input, as `-`. It may contain passwords, so
+ * it is written neither to a disk nor to the audit log.
  */
-export class FileArg {
-  readonly name: string
+export class StandardInput {
   readonly text: string
 
-  constructor(name: string, text: string) {
-    this.name = name
+  constructor(text: string) {
     this.text = text
   }
 }
 
-export type Word = string | Secret | FileArg
+export type Word = string | Secret | StandardInput
 
 /** An `mqadmin` command with its arguments, without `-n`. */
 export interface CommandLine {

@@ -21,7 +21,7 @@ import { queryOf, Responder } from './responder.ts'
 import type { Runner } from './runner.ts'
 import type { Sources } from './source.ts'
 import { LANGUAGES, translator } from './texts/texts.ts'
-import { contentOf, fileOf, fileWithPasswords } from './transfer/transfer.ts'
+import { exportedFile } from './transfer/transfer.ts'
 
 /** Maximum number of running or waiting searches per viewer. */
 const SEARCHES_MAX = 16
@@ -136,11 +136,8 @@ function servePages(app: Hono<Env>, responder: Responder, viewers: Viewers): voi
       viewers.recordDenial(context)
       return responder.reject(context, 403, view.translate('Only administrators may do this'))
     }
-    const source = context.get('source')
-    const file =
-      passwords === ''
-        ? fileOf(await contentOf(source, place), false)
-        : await fileWithPasswords(source, place, context.get('viewer').name)
+    const passwordsFor = passwords === '' ? null : context.get('viewer').name
+    const file = await exportedFile(context.get('source'), place, passwordsFor)
     return context.body(file, 200, {
       'content-type': 'application/json',
       'content-disposition': 'attachment; filename="cluster.json"'

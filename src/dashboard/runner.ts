@@ -4,10 +4,10 @@ import { type Platform, reasonOf } from '../platform/index.ts'
 import {
   type Action,
   type CommandLine,
-  FileArg,
   type ResultOf,
   type Scope,
   Secret,
+  StandardInput,
   type Word
 } from './action.ts'
 import { Confirmations } from './confirmations.ts'
@@ -54,12 +54,9 @@ export class Runner {
   readonly confirmations: Confirmations<RenderedPage>
   readonly #platform: Platform
   readonly #credentials: ToolCredentials
-  /** Directory for files of commands. */
-  readonly #directory: string
 
-  constructor(platform: Platform, credentials: ToolCredentials, directory: string) {
+  constructor(platform: Platform, credentials: ToolCredentials) {
     this.confirmations = new Confirmations(platform.random)
-    this.#directory = directory
     this.#platform = platform
     this.#credentials = credentials
   }
@@ -121,8 +118,7 @@ export class Runner {
     user: string,
     transcript: Transcript
   ): Promise<void> {
-    const argv: string[] = []
-    for (const word of [...words, ...nameServers(scope)]) argv.push(await this.#argument(word))
+    const argv = [...words, ...nameServers(scope)].map(argumentOf)
     const onlyCluster = (await scope.source.admin.requester.nameServers.cluster()) ?? undefined
     const problems: string[] = []
     const io = {
@@ -130,6 +126,7 @@ export class Runner {
         transcript.output += text
       },
       stderr: (text: string) => void problems.push(text),
+      stdin: inputOf(words),
       env: {},
       platform: this.#platform,
       credentials: { ...this.#credentials, onBehalfOf: user, onlyCluster }
@@ -148,24 +145,10 @@ export class Runner {
     transcript.output += problems.join('')
   }
 
-  /** Returns what the command receives. */
-  async #argument(word: Word): Promise<string> {
-    if (word instanceof Secret) return word.value
-    if (typeof word === 'string') return word
-    const { disk } = this.#platform
-    await disk.makeDirectory(this.#directory)
-    await disk.writeFileAtomic(this.#pathOf(word), Buffer.from(word.text))
-    return this.#pathOf(word)
-  }
-
-  #pathOf({ name }: FileArg): string {
-    return `${this.#directory}/${name}`
-  }
-
   /** Formats a command line for a POSIX shell. */
   #line(scope: Scope, { command, words }: CommandLine): string {
     return ['mqadmin', command.name, ...words, ...nameServers(scope)]
-      .map(word => quoted(word instanceof FileArg ? this.#pathOf(word) : word))
+      .map(word => quoted(word instanceof StandardInput ? '-' : word))
       .join(' ')
   }
 }
@@ -185,6 +168,16 @@ async function effectInBothLanguages(
   }
   const effect = [...(await action.effect(input, { ...scope, translate }))]
   return { effect, chinese: effect.map(sentence => translations.get(sentence) ?? sentence) }
+}
+
+/** Returns what the command receives. */
+function argumentOf(word: Word): string {
+  if (word instanceof StandardInput) return '-'
+  return word instanceof Secret ? word.value : word
+}
+
+async function* inputOf(words: readonly Word[]): AsyncGenerator<Buffer> {
+  for (const word of words) if (word instanceof StandardInput) yield Buffer.from(word.text)
 }
 
 function nameServers({ source }: Scope): string[] {

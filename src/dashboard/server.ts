@@ -87,7 +87,7 @@ export async function openDashboard(options: DashboardOptions): Promise<Listener
   })
   const app = appOf({
     sources,
-    runner: new Runner(platform, accessKey === '' ? {} : { accessKey, secretKey }, directory),
+    runner: new Runner(platform, accessKey === '' ? {} : { accessKey, secretKey }),
     viewers: new Viewers({
       clock,
       random,

@@ -62,7 +62,7 @@ export async function commandLines(t: Test) {
     getNamesrvConfig; updateKvConfig; updateNamesrvConfig; deleteKvConfig; wipeWritePerm; addWritePerm
     cleanExpiredCQ; cleanExpiredCQ -n ${nameServers}; cleanUnusedTopic; deleteExpiredCommitLog
     deleteExpiredCommitLog -b ${address}; exportMetadata; exportConfigs; exportMetrics; report
-    updateTopicList; updateSubGroupList; spreadTopics -b b; updateStaticTopic; remappingStaticTopic
+    updateTopicList; updateSubGroupList; export; apply; spreadTopics -b b; updateStaticTopic; remappingStaticTopic
     haStatus; getBrokerEpoch; raftStatus; listServers; upgradeFeatureLevel; check; raftCertificates
     createUser; updateUser; getUser; listUser; createAcl; updateAcl; getAcl; listAcl; copyAcl; copyUser
     updateQuota; listQuota; deleteQuota; deleteAcl; deleteUser

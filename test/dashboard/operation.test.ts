@@ -167,7 +167,7 @@ t.test('a cluster is set up with the file of another one', inBrowser(), async t 
     buffer: Buffer.from(`\uFEFF${file}`, 'utf16le')
   })
   await page.getByRole('button', { name: 'Continue' }).click()
-  t.match(await confirm(page, 'Import'), 'Topics: creates 1, overwrites 0: Orders')
+  t.match(await confirm(page, 'Import'), /Topic Orders is created: .*queues: 3/)
   t.equal(await fresh.text('/api/export?place=C&passwords=1'), file)
 })
 

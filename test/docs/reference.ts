@@ -9,6 +9,7 @@ import { ALL_COMMANDS } from '../admin/examples.ts'
 import { FAILOVER_PAGE, failoverPage } from '../programs/interop/faults/table.ts'
 import { INTEGRATIONS_PAGE, integrationsPage } from '../programs/interop/results.ts'
 import { CLIENTS_PAGE, clientsPage } from './clientsSection.ts'
+import { clusterFilePage, clusterFileSchema } from './clusterFilePage.ts'
 import { COMPATIBILITY_PAGE, compatibilityPage } from './differencesSection.ts'
 import { figurePages } from './figures.ts'
 import { code, page, table, text } from './markdown.ts'
@@ -165,6 +166,8 @@ export const referencePages: Readonly<Record<string, () => string>> = {
   'docs/reference/codes.md': codesPage,
   'docs/reference/protocol.md': protocolPage,
   'docs/reference/topic-kinds.md': topicKindsPage,
+  'docs/reference/cluster-file.md': clusterFilePage,
+  'docs/reference/cluster-file.schema.json': clusterFileSchema,
   [CLIENTS_PAGE]: clientsPage,
   [COMPATIBILITY_PAGE]: compatibilityPage,
   [FAILOVER_PAGE]: failoverPage,

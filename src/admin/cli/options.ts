@@ -11,6 +11,8 @@ export interface Option<T = unknown> {
   readonly required: boolean
   readonly description: string
   readonly role?: 'alternative' | 'argument'
+  /** Whether a second occurrence is an error; otherwise the last one counts. */
+  readonly rejectsRepeats?: boolean
   /** Converts the word on the command line, which is `true` for an option without a value. */
   read(word: string | true | undefined, name: string): T
 }

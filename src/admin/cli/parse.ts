@@ -23,6 +23,9 @@ export function parseArguments(command: Command, words: readonly string[]): Word
   if (positional !== undefined) parser.argument(`[${positional}]`)
   const named = withLongNames(words, parser.options)
   rejectMissingValues(named, parser.options)
+  for (const { short, long, rejectsRepeats } of options)
+    if (rejectsRepeats === true && named.filter(word => word === `--${long}`).length > 1)
+      throw new UsageError(`-${short} can be specified only once: run the command for each`)
   try {
     parser.parse(named, { from: 'user' })
   } catch (error) {

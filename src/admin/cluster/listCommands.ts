@@ -1,80 +1,101 @@
 /**
- * Commands that create many topics or groups from a file: a JSON list in RocketMQ's format, as
- * written by `exportMetadata`.
+ * Commands that create or change many topics or groups from a file: a JSON list in RocketMQ's
+ * format, or the output of `exportMetadata`. They use the planner of `apply`.
  */
+import { decodeText } from '../../platform/index.ts'
 import {
-  CREATED_AT_ONCE_MAX,
-  CreateTopicListRequestBody,
-  RequestCode,
-  SubscriptionGroupList,
-  TABLE_JSON
-} from '../../protocol/index.ts'
+  assertConsent,
+  callerOptions,
+  loadPlanner,
+  PLAN_OPTIONS,
+  type PlanResult,
+  planResults,
+  planResultText,
+  reportingProblems
+} from '../apply/applyCommands.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
-import { readJsonText } from '../cli/input.ts'
-import { required, TARGET } from '../cli/options.ts'
-import { atEach } from '../cli/reach.ts'
+import { readWhole } from '../cli/input.ts'
+import { required, TARGET, type Values } from '../cli/options.ts'
 
-const FILE_NAME = { filename: required('f', 'file with a JSON list of their settings') }
+const OPTIONS = {
+  ...TARGET,
+  filename: required('f', 'file with a JSON list of their settings, or from exportMetadata'),
+  ...PLAN_OPTIONS
+}
 
 export const updateTopicList = command({
   name: 'updateTopicList',
-  description: 'Create or change topics from a file',
+  description: 'Create or change topics from a file; the settings that it omits are kept',
   example: '-c RaftCluster -f ./topics.json',
-  options: { ...TARGET, ...FILE_NAME },
-  async *run(context, { filename, ...target }) {
-    const file = await listAs('topicConfigList', context, filename)
-    const list = CreateTopicListRequestBody.decode(file, TABLE_JSON)
-    const code = RequestCode.UPDATE_AND_CREATE_TOPIC_LIST
-    yield* atEach(context, context.targets(target), async function* (brokerAddr) {
-      for (const topicConfigList of partsOf(list.topicConfigList)) {
-        const body = CreateTopicListRequestBody.encode({ topicConfigList })
-        await context.admin.caller.request(brokerAddr, code, {}, { body })
-      }
-      yield { brokerAddr, topics: list.topicConfigList.map(({ topicName }) => topicName) }
-    })
+  options: OPTIONS,
+  async *run(context, options) {
+    const { names: topics, addresses } = yield* applyList(context, 'topics', options)
+    for (const brokerAddr of addresses) yield { brokerAddr, topics }
   },
-  text: ({ brokerAddr }) => submittedText('topic', brokerAddr)
+  text: result =>
+    'type' in result ? planResultText(result) : submittedText('topic', result.brokerAddr)
 })
 
 export const updateSubGroupList = command({
   name: 'updateSubGroupList',
-  description: 'Create or change consumer groups from a file',
+  description: 'Create or change consumer groups from a file; the settings that it omits are kept',
   example: '-c RaftCluster -f ./groups.json',
-  options: { ...TARGET, ...FILE_NAME },
-  async *run(context, { filename, ...target }) {
-    const file = await listAs('groupConfigList', context, filename)
-    const list = SubscriptionGroupList.decode(file, TABLE_JSON)
-    const code = RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST
-    yield* atEach(context, context.targets(target), async function* (brokerAddr) {
-      for (const groupConfigList of partsOf(list.groupConfigList)) {
-        const body = SubscriptionGroupList.encode({ groupConfigList })
-        await context.admin.caller.request(brokerAddr, code, {}, { body })
-      }
-      yield { brokerAddr, groups: list.groupConfigList.map(({ groupName }) => groupName) }
-    })
+  options: OPTIONS,
+  async *run(context, options) {
+    const { names: groups, addresses } = yield* applyList(context, 'consumerGroups', options)
+    for (const brokerAddr of addresses) yield { brokerAddr, groups }
   },
-  text: ({ brokerAddr }, { clusterName }) =>
-    submittedText(clusterName === null ? 'group' : 'subscription group', brokerAddr)
+  text: (result, { clusterName }) =>
+    'type' in result
+      ? planResultText(result)
+      : submittedText(clusterName === null ? 'group' : 'subscription group', result.brokerAddr)
 })
 
-/** Divides a list into the parts that fit into one request each. */
-function* partsOf<Item>(items: readonly Item[]): Iterable<Item[]> {
-  for (let at = 0; at < items.length; at += CREATED_AT_ONCE_MAX)
-    yield items.slice(at, at + CREATED_AT_ONCE_MAX)
-}
-
-/** Encodes the file's list for the request. */
-async function listAs(
-  name: string,
-  { platform, io }: CommandContext,
-  path: string
-): Promise<Buffer> {
-  if (!(await platform.disk.exists(path)))
+/**
+ * Applies one section of the file, or with `--diff` yields its plan. Returns the section's names,
+ * and the leaders at which it was applied.
+ */
+async function* applyList(
+  context: CommandContext,
+  section: 'topics' | 'consumerGroups',
+  options: Values<typeof OPTIONS>
+): AsyncGenerator<PlanResult, { names: string[]; addresses: string[] }> {
+  const { filename: path } = options
+  if (path !== '-' && !(await context.platform.disk.exists(path)))
     throw new CommandError(`the file path ${path} does not exists`)
-  const text = (await readJsonText(io, path)).trim()
-  if (!text.startsWith('[')) throw new CommandError(`${path} is not a JSON list`)
-  return Buffer.from(`{"${name}":${text}}`)
+  const planner = await loadPlanner()
+  const text = decodeText(await readWhole(context.io, path))
+  if (!planner.isRocketMqText(text))
+    throw new CommandError(`${path} is not a JSON list, nor a file of exportMetadata`)
+  const file = await reportingProblems(context, path, () => planner.parseClusterFile(text))
+  const names = Object.keys(file[section] ?? {})
+  const other = section === 'topics' ? 'consumerGroups' : 'topics'
+  if (file.origin === 'rocketmqList' && Object.keys(file[other] ?? {}).length > 0)
+    throw new CommandError(
+      `${path} lists ${section === 'topics' ? 'consumer groups' : 'topics'}: use mqadmin apply`
+    )
+  const state = await planner.clusterState(context.admin, options)
+  const plan = await reportingProblems(context, path, () =>
+    planner.planCluster(
+      state,
+      { origin: file.origin, [section]: file[section] },
+      {
+        ...callerOptions(context),
+        prune: false,
+        passwords: new Map(),
+        missingPassword: 'skip'
+      }
+    )
+  )
+  if (options.diff) {
+    yield* planResults(plan)
+    return { names, addresses: [] }
+  }
+  assertConsent(plan, options)
+  for (const note of plan.notes) context.warn(note)
+  await planner.executePlan(context, plan)
+  return { names, addresses: state.groups.map(({ address }) => address) }
 }
 
 function submittedText(what: string, address: string): string {

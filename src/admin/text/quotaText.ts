@@ -2,6 +2,14 @@ import { type QuotaKind, quotaProblem, UNLIMITED } from '../../protocol/index.ts
 
 const UNITS = ['', 'k', 'm', 'g', 't']
 
+/** Returns a limit as `parseLimit` reads it, with the largest unit that keeps it exact. */
+export function limitText(kind: QuotaKind, limit: number): number | string {
+  if (limit === UNLIMITED) return 'unlimited'
+  const power = UNITS.findLastIndex((_, at) => limit % 1_024 ** at === 0)
+  if (!kind.includes('Bytes') || limit === 0 || power === 0) return limit
+  return `${limit / 1_024 ** power}${UNITS[power]!.toUpperCase()}`
+}
+
 /**
  * Parses a limit such as `500`, `unlimited`, or for bytes `10M` and `1.5GiB`, in powers of 1024.
  * Returns an error message if it is invalid.

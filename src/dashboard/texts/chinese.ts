@@ -6,6 +6,7 @@ import { CHINESE_LISTS } from './chineseLists.ts'
 import { CHINESE_QUOTAS } from './chineseQuotas.ts'
 import { CHINESE_SERVERS } from './chineseServers.ts'
 import { CHINESE_STATES } from './chineseStates.ts'
+import { CHINESE_TRANSFER } from './chineseTransfer.ts'
 
 /**
  * All texts of the console: English, as the code has it, and Chinese with the terms of RocketMQ's
@@ -214,19 +215,6 @@ export const CHINESE = {
   '{0} has no policy for {1}': '{0} 没有针对 {1} 的权限策略',
   '{0}: {1} {2} on {3}.': '{0}：{1}对 {3} 执行 {2}。',
   'Before: {0} {1} on {2}.': '修改前：{0} {1}（{2}）。',
-
-  // Export and import
-  'Export and import': '导出与导入',
-  Export: '导出',
-  Import: '导入',
-  File: '文件',
-  'One file with topics, consumer groups, users and policies, to set up another cluster.':
-    '将主题、消费组、用户和权限策略导出为一个文件，用于搭建其他集群。',
-  'With the passwords of users': '包含用户密码',
-  '{0}: creates {1}, overwrites {2}': '{0}：新增 {1} 个，覆盖 {2} 个',
-  'Policies of {0} users are added.': '将添加 {0} 个用户的权限策略。',
-  '{0} users have no password in the file and are left out.':
-    '{0} 个用户在文件中没有密码，将被忽略。',
 
   // Topics
   Topic: '主题',
@@ -489,5 +477,6 @@ export const CHINESE = {
   ...CHINESE_LISTS,
   ...CHINESE_QUOTAS,
   ...CHINESE_SERVERS,
-  ...CHINESE_STATES
+  ...CHINESE_STATES,
+  ...CHINESE_TRANSFER
 }

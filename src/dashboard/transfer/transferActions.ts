@@ -1,147 +1,97 @@
+import { createHash } from 'node:crypto'
 import { z } from 'zod'
-import { authCommands, listCommands } from '../../admin/index.ts'
-import {
-  fileEncodingProblem,
-  jsonSyntaxProblem,
-  SubscriptionGroupConfig,
-  TopicConfig
-} from '../../protocol/index.ts'
-import {
-  action,
-  type CommandLine,
-  commandLine,
-  FileArg,
-  labelled,
-  locationField,
-  locationOptions,
-  Secret
-} from '../action.ts'
+import { apply, countActions, fieldText, type PlannedChange } from '../../admin/index.ts'
+import { action, commandLine, labelled, locationField, StandardInput } from '../action.ts'
+import { InputError } from '../errors.ts'
 import type { Text, Translate } from '../texts/texts.ts'
-import { type Content, contentOf, readFile } from './transfer.ts'
+import { checkedLocation, planImport } from './transfer.ts'
 
 const FILE_MAX = 16 * 1024 * 1024
-/** Maximum number of topics or groups that a broker accepts in one request. */
-const LIST_MAX = 1_000
-/** Maximum number of names per kind that the confirmation lists. */
-const NAMED_MAX = 10
+/** Maximum number of changes and of notes that the confirmation lists, besides the risky ones. */
+const LISTED_MAX = 200
 
-function contentIn(text: string): Content | null {
-  try {
-    return readFile(text)
-  } catch {
-    return null
-  }
+const KINDS: Readonly<Record<PlannedChange['kind'], Text>> = {
+  topic: 'Topic',
+  'consumer group': 'Group',
+  user: 'User',
+  quotas: 'Quotas'
 }
+const ACTIONS: Readonly<Record<PlannedChange['action'], Text>> = {
+  create: '{0} is created',
+  change: '{0} is changed',
+  delete: '{0} is deleted'
+}
+const CONSENTS = {
+  allowDataLoss: 'Allow changes that hide or delete messages',
+  moveKeys: 'Allow moving the keys of ordered topics'
+} as const
 
 export const importFile = action({
   name: 'importFile',
   title: 'Import',
   fields: z.object({
     place: locationField,
-    file: labelled(
-      z
-        .string()
-        .max(FILE_MAX)
-        .superRefine((text, context) => {
-          const message = fileEncodingProblem(text) ?? jsonSyntaxProblem(text)
-          if (message !== null) context.addIssue({ code: 'custom', message })
-        })
-        .refine(text => contentIn(text) !== null, 'is not an export of this console or of mqadmin'),
-      'File'
-    ).meta({ input: 'file' })
+    file: labelled(z.string().max(FILE_MAX), 'File').meta({ input: 'file' }),
+    allowDataLoss: labelled(z.boolean().default(false), CONSENTS.allowDataLoss),
+    moveKeys: labelled(z.boolean().default(false), CONSENTS.moveKeys)
   }),
-  effect: async ({ place, file }, { source, translate }) => {
-    const { topics, groups, users, acls } = readFile(file)
-    const present = await contentOf(source, place)
-    const known = new Set(present.users.map(({ username }) => username))
-    const without = users.filter(user => !user.password && !known.has(user.username))
+  // A digest of the plan stands for the settings, so that the viewer confirms the plan that runs.
+  present: async (source, query) => {
+    if (query.of('file') === '') return {}
+    const { changes } = await planImport(source, query.of('place'), query.of('file')).catch(
+      (error: unknown) => {
+        // The form shows the problems when the effect is computed.
+        if (error instanceof InputError) return { changes: [] }
+        throw error
+      }
+    )
+    const shown = changes.map(({ kind, name, fields, risks }) => [kind, name, fields, risks.length])
+    return { file: createHash('sha256').update(JSON.stringify(shown)).digest('hex') }
+  },
+  effect: async ({ place, file, ...consent }, { source, translate }) => {
+    const { changes, notes } = await planImport(source, place, file)
+    const listed = changes.filter(({ risks }, at) => at < LISTED_MAX || risks.length > 0)
+    const open = changes.flatMap(({ risks }) => risks).filter(({ option }) => !consent[option])
+    const counts = countActions(changes)
     return [
-      ...counted(translate, 'Topics', topics, present.topics, each => each.topicName),
-      ...counted(translate, 'Consumer groups', groups, present.groups, each => each.groupName),
-      ...counted(translate, 'Users', users, present.users, each => each.username),
-      ...(acls.length === 0 ? [] : [translate('Policies of {0} users are added.', acls.length)]),
-      ...(without.length === 0
-        ? []
-        : [translate('{0} users have no password in the file and are left out.', without.length)])
+      changes.length === 0
+        ? translate('The import changes nothing.')
+        : translate(
+            '{0} to create, {1} to change, {2} to delete.',
+            counts.create,
+            counts.change,
+            counts.delete
+          ),
+      ...[...new Set(open.map(({ option }) => option))].map(option =>
+        translate(
+          'Nothing is imported unless you go back and select "{0}".',
+          translate(CONSENTS[option])
+        )
+      ),
+      ...listed.flatMap(change => changeSentences(change, translate)),
+      ...(listed.length < changes.length
+        ? [translate('{0} more changes are not listed.', changes.length - listed.length)]
+        : []),
+      ...notes.slice(0, LISTED_MAX).map(note => translate('Note: {0}.', note))
     ]
   },
-  commands: async ({ place, file }, source) => {
-    const { topics, groups, users, acls } = readFile(file)
-    const at = await locationOptions(source, place)
-    const known = new Set((await contentOf(source, place)).users.map(({ username }) => username))
-    const lines: CommandLine[] = []
-    for (const [i, part] of partsOf(topics).entries()) {
-      const filename = new FileArg(`topics-${i}.json`, topicList(part))
-      lines.push(commandLine(listCommands.updateTopicList, { ...at, filename }))
-    }
-    for (const [i, part] of partsOf(groups).entries()) {
-      const list = `[${part.map(group => SubscriptionGroupConfig.write(group)).join(',\n')}]`
-      const filename = new FileArg(`groups-${i}.json`, list)
-      lines.push(commandLine(listCommands.updateSubGroupList, { ...at, filename }))
-    }
-    const { createUser, updateUser, updateAcl } = authCommands
-    for (const { username, password, userType = 'Normal', userStatus = 'enable' } of users) {
-      const isKnown = known.has(username)
-      if (!password && !isKnown) continue
-      const user = {
-        ...at,
-        username,
-        password: password ? new Secret(password) : undefined,
-        userType
-      }
-      if (!isKnown) lines.push(commandLine(createUser, user))
-      if (isKnown || userStatus === 'disable')
-        lines.push(commandLine(updateUser, { ...user, userStatus }))
-    }
-    for (const { subject = '', policies } of acls)
-      for (const entry of policies.flatMap(({ entries }) => entries)) {
-        const { resource: resources, decision } = entry
-        const actions = entry.actions.join(',')
-        const sourceIp = entry.sourceIps.join(',') || undefined
-        lines.push(
-          commandLine(updateAcl, { ...at, subject, resources, actions, decision, sourceIp })
-        )
-      }
-    return lines
-  },
+  commands: async ({ place, file, ...consent }, source) => [
+    commandLine(apply, {
+      filename: new StandardInput(file),
+      ...(await checkedLocation(source, place)),
+      skipPasswordFiles: true,
+      ...consent
+    })
+  ],
   next: () => '/transfer'
 })
 
-function partsOf<T>(rows: readonly T[]): T[][] {
-  const parts: T[][] = []
-  for (let at = 0; at < rows.length; at += LIST_MAX) parts.push(rows.slice(at, at + LIST_MAX))
-  return parts
-}
-
-function topicList(topics: readonly TopicConfig[]): string {
-  const lines = topics.map(topic =>
-    // Brokers expect attributes as changes.
-    TopicConfig.write({
-      ...topic,
-      attributes: new Map([...topic.attributes].map(([name, value]) => [`+${name}`, value]))
-    })
-  )
-  return `[${lines.join(',\n')}]`
-}
-
-/** Describes how many objects are created and how many are changed, listing some names. */
-function counted<T>(
-  translate: Translate,
-  kind: Text,
-  objects: readonly T[],
-  present: readonly T[],
-  nameOf: (object: T) => string
-): string[] {
-  if (objects.length === 0) return []
-  const known = new Set(present.map(nameOf))
-  const fresh = objects.map(nameOf).filter(name => !known.has(name))
-  const list = fresh.length === 0 ? '' : `: ${fresh.slice(0, NAMED_MAX).join(', ')}`
+function changeSentences(change: PlannedChange, translate: Translate): string[] {
+  const subject = `${translate(KINDS[change.kind])} ${change.name}`.trim()
+  const sentence = translate(ACTIONS[change.action], subject)
+  const fields = change.fields.map(field => fieldText(field).replace(/^~ /, '')).join('; ')
   return [
-    translate(
-      '{0}: creates {1}, overwrites {2}',
-      translate(kind),
-      fresh.length,
-      objects.length - fresh.length
-    ) + list
+    fields === '' ? sentence : `${sentence}: ${fields}`,
+    ...change.risks.map(({ text }) => translate('Warning for {0}: this {1}.', change.name, text))
   ]
 }

@@ -14,7 +14,7 @@ export const TRANSFER_PAGE = page({
     return {
       title: translate('Export and import'),
       links: html`${actionLink(view, 'importFile', 'Import')}`,
-      body: html`<p>${translate('One file with topics, consumer groups, users and policies, to set up another cluster.')}</p>
+      body: html`<p>${translate('One file with topics, consumer groups, users, policies and quotas, as mqadmin apply reads it. An import shows what changes before it changes anything.')}</p>
 <form class="fields" action="${to('/api/export')}">
 <p><label for="place">${translate('Cluster or broker')}</label><select id="place" name="place">${places.map(place => html`<option>${place}</option>`)}</select></p>
 ${mayChange ? html`<p><label><input type="checkbox" name="passwords" value="1"> ${translate('With the passwords of users')}</label></p>` : ''}
