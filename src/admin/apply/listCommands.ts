@@ -3,6 +3,10 @@
  * format, or the output of `exportMetadata`. They use the planner of `apply`.
  */
 import { decodeText } from '../../platform/index.ts'
+import { type CommandContext, command } from '../cli/command.ts'
+import { CommandError } from '../cli/errors.ts'
+import { readWhole } from '../cli/input.ts'
+import { required, TARGET, type Values } from '../cli/options.ts'
 import {
   assertConsent,
   callerOptions,
@@ -12,11 +16,7 @@ import {
   planResults,
   planResultText,
   reportingProblems
-} from '../apply/applyCommands.ts'
-import { type CommandContext, command } from '../cli/command.ts'
-import { CommandError } from '../cli/errors.ts'
-import { readWhole } from '../cli/input.ts'
-import { required, TARGET, type Values } from '../cli/options.ts'
+} from './applyCommands.ts'
 
 const OPTIONS = {
   ...TARGET,
