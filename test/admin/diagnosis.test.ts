@@ -236,7 +236,7 @@ t.test('a healthy broker is not reported as down', async t => {
   const grant = adviceOf(await fails(/shop has no permission/, ['check']), 'DefaultCluster', 'Get')
   t.match(await run(`${grant} --context admin`), /^0 /)
   t.match(await run('check'), / b is led/)
-  t.match(await run('updateKvConfig -s a -k b -v c'), /name servers know only the accounts/)
+  t.match(await run('updateKvConfig -s a -k b -v c'), /shop has no permission.*createAcl/)
   t.match(await run(`${backup} --context admin`), /^0 /)
 
   const conf = file('restored.conf')

@@ -21,9 +21,6 @@ export function remediesFor(
   const account = lacksAccount(credentials)
     ? `this command has no account${sample}, so give it one`
     : `the account ${credentials.accessKey} is unknown or disabled there, or its secret key is wrong, so correct it`
-  const atNameServer = nameServers.split(/[;,]/).some(address => text.includes(`from ${address}`))
-    ? 'name servers know only the accounts in their own file, and '
-    : ''
   const [, user = 'USER', resource = 'RESOURCE'] =
     /User:(\S+) has no permission to access (\S+)/.exec(text) ?? []
   const remedies: Record<Need, string> = {
@@ -36,7 +33,7 @@ export function remediesFor(
     serverName: `use a name that the certificate has, which for a broker is its brokerIP1, or trust a private authority: ${change('--caFile FILE')}`,
     renewal:
       "check this machine's clock, then replace the server's file tls.server.certPath, which needs no restart, or its authority",
-    account: `${atNameServer}${account}: ${change('-a USER -s -')}`,
+    account: `${account}: ${change('-a USER -s -')}`,
     permission: text.includes('AclException')
       ? `use an admin's account, or grant the permission in the brokers' plain_acl.yml`
       : `use a super user's account, or let one grant the permission: mqadmin createAcl -c CLUSTER -s User:${user} -r '${resource}' -a ACTIONS -d Allow`
