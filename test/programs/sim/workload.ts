@@ -453,6 +453,10 @@ export class Workload {
     sender: number,
     random: SeededRandom
   ): Promise<void> {
+    // The group owes each queue in which it has no offset, so the bucket would never expire.
+    if (sender === 0 && this.#cluster.plan.history !== null)
+      for (const queue of this.histories.flatMap(({ queues }) => queues.slice(1)))
+        await this.#withRetries(() => consumer.commitOffset(queue, ARBITRARY_OFFSETS_FROM))
     for (let next = 1, round = 0; this.#working; round++) {
       const { queues, registers } = this.#historyAt(round)
       const queue = queues[0]!
