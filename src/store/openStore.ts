@@ -35,7 +35,7 @@ import { QueueTable } from './queues/queueTable.ts'
 import { DEFAULT_PULL_LIMITS } from './read/pull.ts'
 import { DISK_FORCE_PERCENT, DISK_FULL_PERCENT } from './retention/diskUsage.ts'
 import type { RetentionSettings } from './retention/retention.ts'
-import { SendPace } from './retention/sendPace.ts'
+import { SendThrottle } from './retention/sendThrottle.ts'
 import { WritableStore } from './store.ts'
 import { lockRealStore, type StoreLock } from './storeLock.ts'
 import type { StoreParts } from './storeParts.ts'
@@ -92,7 +92,7 @@ export function openOffline(options: StoreOptions): Promise<OpenedStore> {
 
 /** State and settings that survive a reopening. */
 interface Persistent
-  extends Pick<StoreParts, 'events' | 'gate' | 'counters' | 'pace' | 'pullLimits'> {
+  extends Pick<StoreParts, 'events' | 'gate' | 'counters' | 'throttle' | 'pullLimits'> {
   /** Read at each use, so that changes take effect at once. */
   readonly retention: RetentionSettings
   readonly stateRepair: StoreParts['stateRepair'] & { isPending: boolean }
@@ -105,7 +105,7 @@ function persistentOf(options: StoreOptions, onInstall = (): void => {}): Persis
     events: new StoreEvents(options.logger),
     gate: new WriteGate(clock),
     counters: new StoreCounters(),
-    pace: new SendPace(clock),
+    throttle: new SendThrottle(clock),
     onInstall,
     stateRepair: {
       isPending: false,

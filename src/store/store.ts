@@ -34,7 +34,7 @@ import type { DiskUsageView } from './retention/diskUsage.ts'
 import type { Loss, Losses } from './retention/losses.ts'
 import type { MovedUsage } from './retention/mover.ts'
 import type { Retention } from './retention/retention.ts'
-import type { SendPace } from './retention/sendPace.ts'
+import type { SendThrottle } from './retention/sendThrottle.ts'
 import { lossesOfTopic } from './retention/unconsumed.ts'
 import type { StoreRuntime, TieredRuntime } from './runtime.ts'
 import type { Activity } from './state/activity.ts'
@@ -48,7 +48,7 @@ export interface StoreHost {
   readonly events: StoreEvents
   readonly gate: WriteGate
   readonly counters: StoreCounters
-  readonly pace: SendPace
+  readonly throttle: SendThrottle
   readonly warnings: RecentWarnings
   /** Opens all parts from the files on the disk. */
   open(): Promise<OpenedStore>
@@ -71,7 +71,7 @@ type Writes = 'ready' | 'execute' | `append${'' | 'Batch' | 'Atomic' | 'Copies'}
 
 export class WritableStore {
   readonly counters: StoreCounters
-  readonly pace: SendPace
+  readonly throttle: SendThrottle
   readonly #host: StoreHost
   #current: OpenedStore
   #started = false
@@ -82,7 +82,7 @@ export class WritableStore {
     this.#current = current
     this.#host = host
     this.counters = host.counters
-    this.pace = host.pace
+    this.throttle = host.throttle
   }
 
   /** Starts the Raft node. From here on entries are applied and roles change. */

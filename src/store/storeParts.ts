@@ -6,7 +6,7 @@ import type { PullLimits } from './read/pull.ts'
 import type { ScrubSettings } from './repair/scrubber.ts'
 import type { StateIntegrityHost } from './repair/stateIntegrity.ts'
 import type { RetentionSettings } from './retention/retention.ts'
-import type { SendPace } from './retention/sendPace.ts'
+import type { SendThrottle } from './retention/sendThrottle.ts'
 import type { StoreLock } from './storeLock.ts'
 import type { OpenTieredStore } from './tieredService.ts'
 
@@ -14,7 +14,7 @@ import type { OpenTieredStore } from './tieredService.ts'
 export interface StoreParts extends StoreResources {
   readonly events: StoreEvents
   readonly gate: WriteGate
-  readonly pace: SendPace
+  readonly throttle: SendThrottle
   readonly stateRepair: StateIntegrityHost['stateRepair']
   readonly restored: Restored
   /** null if no other process can reach the store. */

@@ -2,7 +2,7 @@
 /** The arithmetic of a member's disk, on one of 10 000 bytes with limits at 85 % and 90 %. */
 import t from 'tap'
 import { DiskUsage, type DiskUsageHost } from '../../src/store/retention/diskUsage.ts'
-import { SendPace } from '../../src/store/retention/sendPace.ts'
+import { SendThrottle } from '../../src/store/retention/sendThrottle.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 import { RecordingLogger } from '../helpers/recordingLogger.ts'
 
@@ -11,7 +11,7 @@ const LOG_START = 100_000
 class Member {
   readonly clock = new FakeClock()
   readonly logger = new RecordingLogger()
-  readonly pace = new SendPace(this.clock)
+  readonly throttle = new SendThrottle(this.clock)
   readonly settings = { diskForcePercent: 85, diskFullPercent: 90 }
   readonly tables = { tiered: { isOn: false }, trim: { position: LOG_START } }
   readonly peers: {
@@ -60,9 +60,9 @@ class Member {
       status: () => ({ peers: this.peers, membership: 'voter' }),
       spaceSeen: (_space: unknown, trimTo: number) => (this.reportedTrimTo = trimTo)
     })
-    const { clock, logger, tables, pace } = this
+    const { clock, logger, tables, throttle } = this
     const idle = { moved: { fileBytes: 0, keptBytes: 0 }, trimmer: { isPending: false } }
-    const host = { clock, logger, tables, disk, node, pace, directory: '/store', ...idle }
+    const host = { clock, logger, tables, disk, node, throttle, directory: '/store', ...idle }
     this.usage = new DiskUsage(host as unknown as DiskUsageHost, this.settings)
   }
 
@@ -229,23 +229,23 @@ t.test('a trim in progress may use a third of the space beyond the limit', async
   t.equal((await member.check(9334, 0))[2], true)
 })
 
-t.test('sends are paced by the space of a majority, unless nothing can be freed', async t => {
+t.test('sends are throttled by the space of a majority, unless nothing can be freed', async t => {
   const member = new Member()
   await member.check(7900, 0)
-  t.equal(member.pace.isOn, false)
+  t.equal(member.throttle.isOn, false)
   await member.check(8800, 0)
-  t.equal(Math.round(member.pace.delayMs(50)), 0, 'the pause before a send pays for it')
-  t.equal(Math.round(member.pace.delayMs(50)), 500, '100 bytes are left for a second')
+  t.equal(Math.round(member.throttle.delayMs(50)), 0, 'the pause before a send pays for it')
+  t.equal(Math.round(member.throttle.delayMs(50)), 500, '100 bytes are left for a second')
   await member.check(9001, 0)
-  t.equal(member.pace.isOn, false, 'a rejection is quick')
+  t.equal(member.throttle.isOn, false, 'a rejection is quick')
   await member.check(6000, 2900)
   await member.check(6000, 2900)
-  t.equal(member.pace.isOn, false, 'other programs fill the disk')
+  t.equal(member.throttle.isOn, false, 'other programs fill the disk')
   const peer = { voter: true, active: true, diskBytes: 10_000, freePermille: 120 } as const
   member.peers.push(peer, { ...peer, freePermille: 500 })
   await member.check(5000, 0)
-  t.equal(member.pace.isOn, false, 'one follower is no majority')
+  t.equal(member.throttle.isOn, false, 'one follower is no majority')
   member.peers[1] = peer
   await member.check(5000, 0)
-  t.equal(member.pace.isOn, true)
+  t.equal(member.throttle.isOn, true)
 })

@@ -85,7 +85,7 @@ function leader(more: Partial<Facts>) {
     },
     losses: { execute },
     trimmer: { check() {} },
-    pace: { update() {} },
+    throttle: { update() {} },
     segmentBytes: 100,
     appliedPosition: () => facts.segments * 100,
     moved: { fileBytes: 0, keptBytes: 0, sharedBytes: () => 0, emptySegments: () => [] },

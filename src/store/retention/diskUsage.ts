@@ -10,7 +10,7 @@ import type { RaftStatus } from '../../raft/index.ts'
 import type { StoreContext } from '../context.ts'
 import { OTHER_FILES, OWN_NAMES } from '../storeOwner.ts'
 import type { MovedUsage } from './mover.ts'
-import type { SendPace } from './sendPace.ts'
+import type { SendThrottle } from './sendThrottle.ts'
 
 /** Interval at which the store's files are measured while the disk has enough space, ms. */
 const MEASURE_MS = 600_000
@@ -55,7 +55,7 @@ export type DiskUsageHost = Pick<
 > & {
   readonly moved: Pick<MovedUsage, 'fileBytes' | 'keptBytes'>
   readonly trimmer: { readonly isPending: boolean }
-  readonly pace: SendPace
+  readonly throttle: SendThrottle
 }
 
 /** State of this member's disk, at most a few seconds old. */
@@ -243,7 +243,7 @@ export class DiskUsage {
     this.usedPercent = Math.ceil(this.#percent)
     if (!this.isLowOnSpace) this.foreignBytes = this.trimTo = 0
     this.#evaluateFull()
-    this.#updatePace()
+    this.#updateThrottle()
     if (thorough && totalBytes > 0) {
       this.#compareSize(totalBytes)
       const { startPosition } = node().log
@@ -265,12 +265,12 @@ export class DiskUsage {
       this.#lastTrim = { position, ms: last.position < 0 ? last.ms : clock.monotonicMs() }
   }
 
-  #updatePace(): void {
-    const { node, pace } = this.#host
+  #updateThrottle(): void {
+    const { node, throttle } = this.#host
     // A rejection must be quick, and no trim frees the files of other programs.
     const isHopeless = this.isFull || (this.foreignBytes > 0 && this.trimTo === 0)
     if (isHopeless || !node().ready || !node().hasDiskSpace) {
-      pace.update(Number.POSITIVE_INFINITY, 0)
+      throttle.update(Number.POSITIVE_INFINITY, 0)
       return
     }
     const spareOf = (totalBytes: number, usedPercent: number): number =>
@@ -282,7 +282,7 @@ export class DiskUsage {
         : Number.NEGATIVE_INFINITY
     )
     // A leader that runs out of space transfers the leadership, even if the others have enough.
-    pace.update(
+    throttle.update(
       Math.min(ownBytes, Number.isFinite(majorityBytes) ? majorityBytes : ownBytes),
       this.marginBytes
     )

@@ -238,15 +238,15 @@ export class SendPath implements BatchSender {
     send.rewrite = rewrite
     this.#largeSends.arrived(send.connection, send.bytes)
     const { stats, platform, store } = this.#broker
-    if (store.pace.isOn) this.pace(send.connection, send.bytes)
+    if (store.throttle.isOn) this.throttle(send.connection, send.bytes)
     if (stats.latencies !== null) send.arrivedMs = platform.clock.monotonicMs()
     return true
   }
 
   /** Stops reading a connection for as long as retention needs to free these bytes. */
-  pace(connection: Pick<Connection, 'mute'>, bytes: number): void {
-    const { pace } = this.#broker.store
-    const delayMs = pace.isOn ? pace.delayMs(bytes) : 0
+  throttle(connection: Pick<Connection, 'mute'>, bytes: number): void {
+    const { throttle } = this.#broker.store
+    const delayMs = throttle.isOn ? throttle.delayMs(bytes) : 0
     if (delayMs > 0) connection.mute(delayMs)
   }
 

@@ -139,7 +139,7 @@ export function gatewayStore(
           return applied
         })
       }
-      path.pace(connection, request.body!.length)
+      path.throttle(connection, request.body!.length)
       while (exclusive !== null) await exclusive
       const context = { path, pops, quotas, broker, address, signer }
       const run = (): Promise<RemotingCommand> => {

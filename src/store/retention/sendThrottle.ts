@@ -19,7 +19,7 @@ const BURST_MS = 50
 /** RocketMQ's clients wait 3 s for a response. */
 const DELAY_MS_MAX = 1_000
 
-export class SendPace {
+export class SendThrottle {
   /** Whether sends must be reported to `delayMs`. */
   isOn = false
   readonly #clock: Clock
@@ -35,7 +35,7 @@ export class SendPace {
   }
 
   /**
-   * Sets the bytes that may be written before sends are rejected; infinite if they need no pace.
+   * Sets the bytes that may be written before sends are rejected; infinite for no limit.
    * `marginBytes` is how many those are when a trim begins.
    */
   update(spareBytes: number, marginBytes: number): void {
