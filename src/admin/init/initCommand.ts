@@ -115,7 +115,8 @@ export const init = command({
     const advice = options.rotate ? rotationAdvice(result, shown) : adviceFor(result, shown)
     if (isOwnContext) advice.push(`Commands without -n now use the context ${name}.`)
     for (const line of advice) context.note('%s%n', line)
-    yield { directory, context: name, nameServers, machines, written }
+    const listed = machines.map(({ prefix: _, ...machine }) => machine)
+    yield { directory, context: name, nameServers, machines: listed, written }
   },
   text: () => ''
 })
