@@ -63,9 +63,12 @@ export class Disks {
   async checker(gone: number): Promise<void> {
     const group = this.#group
     const broker = group.running.get(group.leader()!)!
-    const { losses, tables } = broker.store
+    const { losses, queues } = broker.store
+    // A trim alone deletes nothing: a leader whose own disk fills moves messages ahead of need.
     const isEarly =
-      group.plan.reservedMs === null ? tables.trim.index > 0 : losses.of('early') !== null
+      group.plan.reservedMs === null
+        ? [...queues.queueIds(TOPIC)].some(queueId => queues.minOffset(TOPIC, queueId) > 0)
+        : losses.of('early') !== null
     if (isEarly && this.#small.length < MAJORITY_MIN)
       group.violation(`messages were deleted early, and ${this.#small.length} disks are too small`)
     const names = (await findings(broker)).map(({ condition }) => condition.name)
