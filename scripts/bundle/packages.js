@@ -153,9 +153,9 @@ function entryPointTypes(names, moved) {
 function joinClient() {
   return inFolder('client', ownManifest('client', ['admin', 'rocketmq']), async folder => {
     const define = { BUNDLED_VERSION: JSON.stringify(version) }
-    // Only servers append with direct writes, make certificates, open ports, or have a supervisor.
+    // Only servers keep files open, make certificates, open ports, or have a supervisor.
     const ofServers =
-      /\/(directFile|certificate|openPort|connectionsByAddress|supervision|sharedConnections)\.js$/
+      /\/(realFile|certificate|openPort|connectionsByAddress|supervision|sharedConnections)\.js$/
     const plugins = [
       replacing('servers', ofServers, () => 'module.exports = {}'),
       UTF8_ONLY,

@@ -58,7 +58,7 @@ export {
   type Supervisor
 } from './process/supervision.ts'
 export type { Random } from './random.ts'
-export { useReadThreads } from './real/realDisk.ts'
+export { useReadThreads } from './real/realFile.ts'
 export { AddressCache } from './sockets/addressCache.ts'
 export { AnonymousConnections } from './sockets/anonymousConnections.ts'
 export type { ConnectionRecord } from './sockets/connectionRecord.ts'
