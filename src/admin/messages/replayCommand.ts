@@ -30,7 +30,8 @@ export const replayMessages = command({
     await groupBrokers(context, group)
     const route = await admin.route(topic)
     const resend = async (message: ReceivedMessage): Promise<void> => {
-      const { brokerName } = message.queue
+      // The queues of a static topic have a placeholder instead of their group's name.
+      const brokerName = route.logical?.groups[message.queue.queueId] ?? message.queue.brokerName
       const address = leaderAddress(route.brokers.find(each => each.brokerName === brokerName))
       if (address === null) throw new CommandError(`${brokerName} has no leader`)
       await admin.tracking.resend(address, group, message, null)

@@ -56,6 +56,11 @@ const expired = (cell: Cell): Outcome => ({
   fetched: [...prefetched(cell), ...held(cell)]
 })
 const resent = (cell: Cell): Outcome => ({ delivered: [DEAD, ...cell.backlog], unordered: [DEAD] })
+/** The backlog comes twice. Its copies pass through a retry topic, so they may come last of all. */
+function replayed(cell: Cell): Outcome {
+  const { delivered } = everything(cell)
+  return { delivered, fetched: cell.backlog, unordered: delivered }
+}
 const CORRECTED = 'a-corrected'
 const corrected = (cell: Cell): Outcome => ({
   delivered: [CORRECTED, ...cell.backlog],
@@ -221,6 +226,21 @@ export const COMMANDS = {
       priority: resent,
       byKey: resent,
       compacted: resent
+    }
+  },
+  replay: {
+    covers: ['replayMessages'],
+    begin: forEach(cell =>
+      cell.tool('replayMessages', '-t', cell.topic, '-g', cell.group, '-b', '0')
+    ),
+    outcomes: {
+      ordinary: replayed,
+      internal: replayed,
+      static: replayed,
+      lite: replayed,
+      priority: replayed,
+      byKey: replayed,
+      compacted: replayed
     }
   },
   'correct and resend': {
