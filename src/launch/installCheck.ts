@@ -5,7 +5,7 @@
  */
 import process from 'node:process'
 import { reasonOf } from '../platform/index.ts'
-import { awaitReadiness, awaitMayStop } from './install/restart.ts'
+import { awaitMayStop, awaitReadiness } from './install/restart.ts'
 import { openMachine, readServices } from './install/services.ts'
 import { main } from './startup/lifetime.ts'
 

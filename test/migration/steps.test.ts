@@ -104,6 +104,9 @@ t.test('the check waits for a slow broker, and says so', async t => {
 
 t.test('a change at a new member does not reach RocketMQ before the cutover', async t => {
   const { master, broker } = await copied(t)
+  // As in RocketMQ 4.9, whose store this master has.
+  for (const code of [RequestCode.GET_TOPIC_CONFIG, RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG])
+    master.handle(code, () => response(ResponseCode.REQUEST_CODE_NOT_SUPPORTED))
   for (const line of ['updateTopic -t Fill1 -w 1', 'updateSubGroup -g CG'])
     t.match(await attempt(...line.split(' '), '-b', broker.address), {
       status: 1,

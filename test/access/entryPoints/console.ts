@@ -117,14 +117,13 @@ export const dashboard: Way<Viewer> = {
   without: { connections: 'its users share its connections' },
   causes: {
     UPDATE_AND_CREATE_TOPIC: runs('createTopic', ({ user }) => ({ topic: `${user}-new` })),
-    UPDATE_AND_CREATE_TOPIC_LIST: imports,
     DELETE_TOPIC_IN_BROKER: runs('deleteTopic'),
     DELETE_TOPIC_IN_NAMESRV: runs('deleteTopic'),
     PUT_KV_CONFIG: runs('changeTopic', { ordered: true }),
-    UPDATE_AND_CREATE_SUBSCRIPTIONGROUP: runs('createGroup', ({ user }) => ({
-      group: `${user}-2`
-    })),
-    UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST: imports,
+    UPDATE_AND_CREATE_SUBSCRIPTIONGROUP: inTurn(
+      imports,
+      runs('createGroup', ({ user }) => ({ group: `${user}-2` }))
+    ),
     DELETE_SUBSCRIPTIONGROUP: runs('deleteGroup'),
     INVOKE_BROKER_TO_RESET_OFFSET: inTurn(
       consuming,

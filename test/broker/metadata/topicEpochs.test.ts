@@ -16,6 +16,7 @@ import {
   RequestCode,
   ResponseCode
 } from '../../../src/protocol/index.ts'
+import { CLUSTER } from '../../../src/store/index.ts'
 import {
   eventually,
   halt,
@@ -29,6 +30,12 @@ import { PopClient } from '../popClient.ts'
 import { Group } from '../threeMembers.ts'
 
 const FROM_MAX = { initMode: 1 }
+
+/** Hides all queues but the first. A request no longer can, but 0.6.0 has stored such topics. */
+function cut({ term, topics }: Broker, topicName: string, writeQueueNums = 1): Promise<unknown> {
+  const topic = { ...topics.find(topicName)!, readQueueNums: 1, writeQueueNums }
+  return term.execute({ type: 'putTopic', topic, ifAbsent: false }, CLUSTER)
+}
 
 class Client extends PopClient {
   async must(code: number, fields: Record<string, string | number | boolean>) {
@@ -255,7 +262,8 @@ t.test('the next leader continues the offsets of a deleted topic', async t => {
 })
 
 t.test('groups read a restored queue from its start', async t => {
-  const client = await startWithoutYoungQueues(t)
+  const { broker, client } = await start(t)
+  broker.store.configure({ pullLimits: { hotDataBytes: 0 } })
   for (const [topic, writeQueues] of [
     ['Cut', 1],
     ['Unreadable', 2]
@@ -263,7 +271,7 @@ t.test('groups read a restored queue from its start', async t => {
     await client.put(topic, 2)
     await client.sendAll(topic, 'ab', 1)
     await client.commit('Known', topic, 1, 1)
-    await client.put(topic, 1, writeQueues)
+    await cut(broker, topic, writeQueues)
     await client.sendAll(topic, 'x')
     await client.commit('Pull', topic, 1)
     await client.drain(topic, FROM_MAX)
@@ -285,7 +293,7 @@ t.test('a group whose first commit is still pending counts as a group of the top
     )
   await client.put('T', 2)
   await client.sendAll('T', 'ab', 1)
-  await client.put('T', 1)
+  await cut(broker, 'T')
   commitOneWay('Grown')
   await client.put('T', 2)
   t.equal(await client.offset('Grown', 'T', 1), '0')
