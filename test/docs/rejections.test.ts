@@ -6,7 +6,7 @@ import { logCodes } from '../../src/admin/codes/index.ts'
 import { conditions } from '../../src/broker/admin/conditions/index.ts'
 
 /** Critical conditions that reject nothing. */
-const WITHOUT_REJECTION = ['stateDamaged', 'backlogAtRisk']
+const WITHOUT_REJECTION = ['stateDamaged', 'backlogAtRisk', 'protocolUnserved']
 
 const read = (path: string): string => readFileSync(path, 'utf8')
 const page = read('docs/reference/rejections.md')

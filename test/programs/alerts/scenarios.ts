@@ -87,7 +87,7 @@ export const scenes: Record<string, (fixture: Fixture) => Promise<void>> = {
   },
 
   async 'one name server dies, then the other'({ cluster, leader, fire, condition }) {
-    await fire([condition('nameServerFails', leader)], () => cluster.kill('ns1'))
+    await fire([condition('nameServerFails', leader), ['ServerDown']], () => cluster.kill('ns1'))
     await fire([['Condition', { condition: 'leaderUnlisted' }]], () => cluster.kill('ns0'))
     assert.match(await cluster.mqadmin('check'), /^CRITICAL: no name server is reachable/)
     cluster.run('ns0')
