@@ -1,5 +1,15 @@
+/** The names of a topic's attributes. */
+export type TopicAttribute =
+  | 'message.type'
+  | 'order.by'
+  | 'order.keyless'
+  | 'cleanup.policy'
+  | 'queue.type'
+  | 'reserve.time'
+  | 'lite.topic.expiration'
+
 /** The attributes that brokers accept for a topic. */
-export const TOPIC_ATTRIBUTES = [
+export const TOPIC_ATTRIBUTES: readonly TopicAttribute[] = [
   'message.type',
   'order.by',
   'order.keyless',
@@ -7,9 +17,7 @@ export const TOPIC_ATTRIBUTES = [
   'queue.type',
   'reserve.time',
   'lite.topic.expiration'
-] as const
-/** The names of a topic's attributes. */
-export type TopicAttribute = (typeof TOPIC_ATTRIBUTES)[number]
+]
 
 /** The attributes that brokers accept for a consumer group. */
 export const GROUP_ATTRIBUTES = [
