@@ -46,7 +46,8 @@ const READ_FRACTION = 0.6
 /** Topics, each with a group, for which a pass of retention is timed. */
 const PASS_TOPICS = [500, 5_000] as const
 const PASSES = 15
-const PASS_DISK_MIB = 256
+/** The files of so many queues appear at once, and must be small next to the disk. */
+const PASS_DISK_MIB = 2_048
 
 const platform = createRealPlatform()
 
