@@ -249,3 +249,12 @@ t.test('sends are throttled by the space of a majority, unless nothing can be fr
   await member.check(5000, 0)
   t.equal(member.throttle.isOn, true)
 })
+
+t.test('between two measurements, the growth of the log counts, and no other', async t => {
+  const member = new Member()
+  await member.check(7501, 1000)
+  const { measurements } = member
+  t.strictSame(await member.check(7800, 1000, 1), [300, 0, false])
+  t.strictSame(await member.check(7800, 1150, 1), [300, 0, false])
+  t.equal(member.measurements, measurements)
+})

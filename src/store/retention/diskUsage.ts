@@ -99,6 +99,8 @@ export class DiskUsage {
   #baselineBytes = 0
   /** Bytes of other files that were added later. */
   #addedBytes = 0
+  /** Bytes of the store besides the log and the moved messages, at the last measurement. */
+  #derivedBytes = 0
   /** Size of the disks of a majority; 0 if it is unknown. */
   #majorityDiskBytes = 0
   /** Content of OTHER_FILES while it cannot be written. */
@@ -345,9 +347,12 @@ export class DiskUsage {
   async #evaluateLog(before: DiskSpace): Promise<void> {
     const { clock, disk, directory, node } = this.#host
     const beganMs = clock.monotonicMs()
-    if (beganMs < (this.isLowOnSpace ? this.#measureMs.may : this.#measureMs.must)) return
     const { startPosition } = node().log
     if (!this.#isTrimCompleteAt(startPosition)) return
+    if (beganMs < (this.isLowOnSpace ? this.#measureMs.may : this.#measureMs.must)) {
+      if (this.isLowOnSpace) this.#estimateLog(before)
+      return
+    }
     const ownBytes = await directoryBytes(disk, directory, OWN_NAMES)
     const after = await disk.space(directory)
     const nowMs = clock.monotonicMs()
@@ -361,17 +366,33 @@ export class DiskUsage {
     this.#baselineBytes = await this.#persistentBytes(otherBytes, noiseBytes)
     const newBytes = otherBytes - this.#baselineBytes
     this.#addedBytes = newBytes
+    this.#derivedBytes = ownBytes - this.storedBytes
     if (!this.isLowOnSpace) return
-    const logBytes = this.storedBytes
-    const limitBytes = this.#limitBytes(after.totalBytes, logBytes)
-    const missingBytes = Math.ceil(usedBytes - newBytes - limitBytes)
-    // The disk would be too full even without the log.
-    const cannotFreeEnough = missingBytes > logBytes
+    const cannotFreeEnough = !this.#requestTrim(usedBytes - newBytes, after.totalBytes)
     // Bytes that were written during the measurement may be the store's own.
     const isNoticeable = newBytes > noiseBytes + Math.abs(after.freeBytes - before.freeBytes)
     this.foreignBytes = cannotFreeEnough ? otherBytes : isNoticeable ? newBytes : 0
-    const needsSpace = missingBytes > 0 && !cannotFreeEnough
-    this.trimTo = needsSpace ? this.#startAt(startPosition) + missingBytes : 0
+  }
+
+  /**
+   * Follows the log between two measurements. With many queues their pause takes seconds, in which
+   * a fast producer would fill the disk. Any other growth counts as foreign, which deletes nothing.
+   */
+  #estimateLog({ totalBytes, freeBytes }: DiskSpace): void {
+    const ownBytes = this.#baselineBytes + this.#derivedBytes + this.storedBytes
+    this.#requestTrim(Math.min(ownBytes, totalBytes - freeBytes), totalBytes)
+  }
+
+  /**
+   * Sets `trimTo`. `usedBytes` excludes the files that were added later. Returns false if the disk
+   * would be too full even without the log.
+   */
+  #requestTrim(usedBytes: number, totalBytes: number): boolean {
+    const logBytes = this.storedBytes
+    const missingBytes = Math.ceil(usedBytes - this.#limitBytes(totalBytes, logBytes))
+    const start = this.#startAt(this.#host.node().log.startPosition)
+    this.trimTo = missingBytes > 0 && missingBytes <= logBytes ? start + missingBytes : 0
+    return missingBytes <= logBytes
   }
 
   /** Whether no trim is in progress. While its segments occupy space, its effect is unknown. */

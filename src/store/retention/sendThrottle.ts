@@ -9,11 +9,12 @@ import type { Clock } from '../../platform/index.ts'
 const HORIZON_MS = 1_000
 /**
  * They get at least the rate that uses up the margin in this time, ms. If nothing can be freed,
- * they then end in a rejection that names the cause, instead of in timeouts.
+ * they then end in a rejection that names the cause, instead of in timeouts. A higher rate would
+ * outrun a trim whose checkpoint has to sync thousands of queues.
  */
-const MARGIN_MS_MAX = 30_000
-/** On a large disk, that rate would exceed the rate of a move. This one is 4 MiB a second. */
-const BYTES_PER_MS_MIN = 4_194
+const MARGIN_MS_MAX = 120_000
+/** On a large disk, that rate would exceed the rate of a move. This one is 1 MiB a second. */
+const BYTES_PER_MS_MIN = 1_049
 /** Sends arrive in bursts, as their responses leave. So much unused time is credited, ms. */
 const BURST_MS = 50
 /** RocketMQ's clients wait 3 s for a response. */

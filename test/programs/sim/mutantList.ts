@@ -1048,8 +1048,8 @@ export const MUTANTS: readonly Mutant[] = [
     "messages are deleted for another program's file",
     'cluster',
     'store/retention/diskUsage.js',
-    'usedBytes - newBytes - limitBytes',
-    'usedBytes - limitBytes',
+    'usedBytes - newBytes, after',
+    'usedBytes, after',
     { with: ['foreignFile'] }
   ),
   one(
