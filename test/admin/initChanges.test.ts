@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (makes many certificates)
 /** `mqadmin init` for shared machines, a recovery, a migration and a rotation. */
 import { existsSync, mkdirSync } from 'node:fs'
 import t from 'tap'

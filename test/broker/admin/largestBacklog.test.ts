@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (turns simulated disks over many times)
 /** With default settings, a full disk rejects only the sends that add to the largest backlog. */
 import t from 'tap'
 import {

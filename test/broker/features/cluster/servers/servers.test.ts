@@ -1,4 +1,4 @@
-// tier: default; needs: own-process
+// tier: thorough (starts many servers, and waits for their reports); needs: own-process
 /** The brokers notice proxies, gateways and consoles that are missing, stopped or denied. */
 import t, { type Test } from 'tap'
 import { runMqadmin } from '../../../../../src/admin/index.ts'
